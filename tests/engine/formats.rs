@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{
-    Audit, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive, Import,
-    Imported, Lane, Ledger, NotificationUpdate as Tell, Request, Skip, WaitingFate, Write, decode_entry, encode_entry,
+    Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive,
+    Group, Import, Imported, Lane, Ledger, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply, Request,
+    Skip, WaitingFate, Write, decode_entry, encode_entry,
 };
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
-    ClusterTrouble, Event, FanOut, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
+    Cause, ClusterTrouble, Event, FanOut, JobHealth, JobId, JobSpec, OccurrenceResult, OnWorkerLost, Origin, Reason, RunId, SessionId,
+    Times, Trigger, Undone, UnixMs, Verdict, WorkerId,
 };
 use uuid::Uuid;
 
@@ -222,7 +224,15 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
     world.workers.clear();
     assert_eq!(world.ledger.ended_sessions().count(), 1);
     world.edit(id, |spec| spec.command = Some("d".into()));
-    for level in [1, 2, 3, 4, 5, 6] {
+    for level in 1..=7 {
+        if level == 7 {
+            let commands = commands_of_level_7(&world.ledger, world.now);
+            assert_frozen(&encode_entry(&commands), "entry-7");
+            assert_eq!(decode_entry(&encode_entry(&commands)).unwrap(), commands);
+            let replies = world.ledger.apply(world.ledger.applied() + 1, commands, &mut Vec::new());
+            assert_eq!(replies[..3], [Reply::Done, Reply::Done, Reply::Done]);
+            assert_eq!(world.ledger.health().failures(JobId(2)), 3);
+        }
         if level == 6 {
             let commands = crate::calendar_seed::commands(&world.ledger);
             assert_eq!(commands.iter().map(Command::level).min(), Some(6));
@@ -282,4 +292,32 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
             assert!(Ledger::decode(&bytes[..end]).is_err(), "cut at {end}");
         }
     }
+}
+
+/// Each kind once, for the job that fans out.
+fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
+    let job = JobId(2);
+    let run = ledger.open_runs_of(job).next().unwrap().id;
+    let verdict = Verdict::new(OccurrenceResult::Failed, Cause::TimedOut);
+    let undone = Undone { times: Times::one(at), verdict, run, is_partial: false, repaired: None };
+    let values = BTreeMap::from([("A".to_owned(), "b".to_owned())]);
+    let repair = |ago: i64, action| {
+        let flow = RunId::at(at - ago, 7);
+        let steps = Group::new(at - ago, ledger.new_steps(job, true));
+        let past =
+            PastFlow { steps, parts: BTreeMap::new(), parameters: [(0, values.clone())].into(), moved_from: Some(DAY), is_manual: false };
+        let request = Request { id: flow.0, is_named: false };
+        OccurrenceCommand::Repair(Box::new(Repair { at, request, flow, action, past: Some(past), checked_at: Some(1), is_overtaken: true }))
+    };
+    let commands = [
+        repair(1, RepairAction::MarkDone { job, note: "n".into(), values: values.clone() }),
+        repair(2, RepairAction::RepeatFrom(job)),
+        repair(3, RepairAction::RepeatOnly(job)),
+        repair(4, RepairAction::Resume { from: Some(job) }),
+        OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { due: Some(at), verdict: Some(verdict) })]),
+        OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
+        OccurrenceCommand::Remind { at, jobs: vec![job] },
+        OccurrenceCommand::Overdue { at, steps: vec![(run, 1)] },
+    ];
+    [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).collect()
 }

@@ -71,92 +71,102 @@ fn below_level_4_the_ledger_makes_the_messages_of_the_release() {
 
 #[test]
 fn an_incident_is_about_one_job_and_ends_when_that_job_stops_reporting_to_the_target() {
-    let mut world = world(4, "pagerduty");
-    put(&mut world, TARGET.name, "other", json!({"kind": "pagerduty", "url": "https://b"}));
-    let [deleted, edited, _, stays] = ["deleted", "edited", "f/a", "stays"].map(|name| create(&mut world, name, BAD));
-    run_minutes(&mut world, 1);
-    assert_eq!(deliver(&mut world), ["t: deleted failed", "t: edited failed", "t: f/a failed", "t: stays failed"]);
-    world.delete(deleted);
-    world.edit(edited, |spec| spec.notify.to = Some(Vec::new()));
-    world.edit(stays, |spec| spec.command = Some("false".into()));
-    put(&mut world, FOLDER.name, "f", json!({"notify": {"to": ["other"]}}));
-    assert_eq!(deliver(&mut world), ["t: deleted works again", "t: edited works again", "t: f/a works again"]);
-    run_minutes(&mut world, 2);
-    assert_eq!(deliver(&mut world), ["other: f/a failed 2 times in a row"], "the new target learns of the problem, once");
-    trouble_of_the_cluster(&mut world, 1);
-    put(&mut world, ANNOUNCEMENTS.name, "", json!({}));
-    assert_eq!(deliver(&mut world), ["t: Over: s", "t: s", "t: stays works again"]);
+    for level in [4, 7] {
+        let mut world = world(level, "pagerduty");
+        put(&mut world, TARGET.name, "other", json!({"kind": "pagerduty", "url": "https://b"}));
+        let [deleted, edited, _, stays] = ["deleted", "edited", "f/a", "stays"].map(|name| create(&mut world, name, BAD));
+        run_minutes(&mut world, 1);
+        assert_eq!(deliver(&mut world), ["t: deleted failed", "t: edited failed", "t: f/a failed", "t: stays failed"]);
+        world.delete(deleted);
+        world.edit(edited, |spec| spec.notify.to = Some(Vec::new()));
+        world.edit(stays, |spec| spec.command = Some("false".into()));
+        put(&mut world, FOLDER.name, "f", json!({"notify": {"to": ["other"]}}));
+        assert_eq!(deliver(&mut world), ["t: deleted works again", "t: edited works again", "t: f/a works again"]);
+        run_minutes(&mut world, 2);
+        assert_eq!(deliver(&mut world), ["other: f/a failed 2 times in a row"], "the new target learns of the problem, once");
+        trouble_of_the_cluster(&mut world, 1);
+        put(&mut world, ANNOUNCEMENTS.name, "", json!({}));
+        assert_eq!(deliver(&mut world), ["t: Over: s", "t: s", "t: stays works again"]);
+    }
 }
 
 #[test]
 fn beyond_the_limit_pagerduty_keeps_the_newest_message_of_each_job() {
-    let mut world = world(4, "pagerduty");
-    trouble_of_the_cluster(&mut world, 2_000);
-    let [a, _] = ["a", "b"].map(|name| create(&mut world, name, BAD));
-    run_minutes(&mut world, 1);
-    world.habits.insert(a, GOOD);
-    run_minutes(&mut world, 1);
-    assert_eq!(deliver(&mut world)[..3], ["t: a works again", "t: b failed", "t: s"]);
+    for level in [4, 7] {
+        let mut world = world(level, "pagerduty");
+        trouble_of_the_cluster(&mut world, 2_000);
+        let [a, _] = ["a", "b"].map(|name| create(&mut world, name, BAD));
+        run_minutes(&mut world, 1);
+        world.habits.insert(a, GOOD);
+        run_minutes(&mut world, 1);
+        assert_eq!(deliver(&mut world)[..3], ["t: a works again", "t: b failed", "t: s"]);
+    }
 }
 
 #[test]
 fn the_successes_for_a_check_collect_in_one_message_and_never_pass_a_failure() {
-    let mut world = world(4, "healthchecks");
-    let [a, b] = ["a", "b"].map(|name| create(&mut world, name, GOOD));
-    world.edit(b, |spec| spec.notify.to = Some(vec!["t".into()]));
-    let counts = |world: &World| -> Vec<String> {
-        let count = |about: &About| match about {
-            About::Jobs { event, count, .. } => format!("{} {count}", event.name()),
-            About::Cluster { .. } => "cluster".to_owned(),
+    for level in [4, 7] {
+        let mut world = world(level, "healthchecks");
+        let [a, b] = ["a", "b"].map(|name| create(&mut world, name, GOOD));
+        world.edit(b, |spec| spec.notify.to = Some(vec!["t".into()]));
+        let counts = |world: &World| -> Vec<String> {
+            let count = |about: &About| match about {
+                About::Jobs { event, count, .. } => format!("{} {count}", event.name()),
+                About::Cluster { .. } => "cluster".to_owned(),
+            };
+            world.ledger.messages().map(|(_, message)| count(&message.about)).collect()
         };
-        world.ledger.messages().map(|(_, message)| count(&message.about)).collect()
-    };
-    run_minutes(&mut world, 3);
-    assert_eq!((counts(&world), world.ledger.has_trouble_for("t")), (vec!["recovery 6".to_owned()], false));
-    world.habits.extend([(a, BAD), (b, BAD)]);
-    run_minutes(&mut world, 1);
-    world.habits.insert(a, GOOD);
-    run_minutes(&mut world, 1);
-    assert_eq!(counts(&world), ["recovery 6", "failure 2", "recovery 1"]);
-    assert!(world.ledger.has_trouble_for("t") && !world.ledger.has_trouble_for("other"), "b still fails");
-    // The delivery of the first message does not close the last one.
-    world.apply(vec![Command::Tell(NotificationUpdate::Arrived { messages: vec![1] })]);
-    world.habits.insert(b, GOOD);
-    run_minutes(&mut world, 1);
-    assert_eq!(counts(&world), ["failure 2", "recovery 3"]);
-    assert!(!world.ledger.has_trouble_for("t"));
-    trouble_of_the_cluster(&mut world, 1);
-    assert!(world.ledger.has_trouble_for("t"));
+        run_minutes(&mut world, 3);
+        assert_eq!((counts(&world), world.ledger.has_trouble_for("t")), (vec!["recovery 6".to_owned()], false));
+        world.habits.extend([(a, BAD), (b, BAD)]);
+        run_minutes(&mut world, 1);
+        world.habits.insert(a, GOOD);
+        run_minutes(&mut world, 1);
+        assert_eq!(counts(&world), ["recovery 6", "failure 2", "recovery 1"]);
+        assert!(world.ledger.has_trouble_for("t") && !world.ledger.has_trouble_for("other"), "b still fails");
+        // The delivery of the first message does not close the last one.
+        world.apply(vec![Command::Tell(NotificationUpdate::Arrived { messages: vec![1] })]);
+        world.habits.insert(b, GOOD);
+        run_minutes(&mut world, 1);
+        assert_eq!(counts(&world), ["failure 2", "recovery 3"]);
+        assert!(!world.ledger.has_trouble_for("t"));
+        trouble_of_the_cluster(&mut world, 1);
+        assert!(world.ledger.has_trouble_for("t"));
+    }
 }
 
 #[test]
 fn a_job_whose_runs_hang_is_reported_once_until_a_run_ends_in_time() {
-    for overlap in [Overlap::Skip, Overlap::QueueOne] {
-        let mut world = world(4, "slack");
-        let hangs = Habit { lasts_ms: 7 * MINUTE_MS + 500, ..GOOD };
-        let job = world.create(JobSpec { overlap, ..JobSpec::new("a", "0 * * * * *", "true") }, hangs);
-        run_minutes(&mut world, 5);
-        assert_eq!(deliver(&mut world), [""; 0]);
-        run_minutes(&mut world, 1);
-        assert_eq!(deliver(&mut world), ["t: a keeps being skipped"], "{overlap:?}");
-        run_minutes(&mut world, 14);
-        assert_eq!(deliver(&mut world), [""; 0], "{overlap:?}");
-        world.habits.insert(job, GOOD);
-        run_minutes(&mut world, 9);
-        assert_eq!(deliver(&mut world), ["t: a works again"], "{overlap:?}");
+    for level in [4, 7] {
+        for overlap in [Overlap::Skip, Overlap::QueueOne] {
+            let mut world = world(level, "slack");
+            let hangs = Habit { lasts_ms: 7 * MINUTE_MS + 500, ..GOOD };
+            let job = world.create(JobSpec { overlap, ..JobSpec::new("a", "0 * * * * *", "true") }, hangs);
+            run_minutes(&mut world, 5);
+            assert_eq!(deliver(&mut world), [""; 0]);
+            run_minutes(&mut world, 1);
+            assert_eq!(deliver(&mut world), ["t: a keeps being skipped"], "{overlap:?}");
+            run_minutes(&mut world, 14);
+            assert_eq!(deliver(&mut world), [""; 0], "{overlap:?}");
+            world.habits.insert(job, GOOD);
+            run_minutes(&mut world, 9);
+            assert_eq!(deliver(&mut world), ["t: a works again"], "{overlap:?}");
+        }
     }
 }
 
 #[test]
 fn an_ordinary_overlap_is_not_reported() {
-    let mut world = world(4, "slack");
-    let skipped_once = create(&mut world, "skipped once", Habit { lasts_ms: 7 * MINUTE_MS, ..GOOD });
-    world.edit(skipped_once, |spec| spec.schedule = Some("0 */6 * * * *".into()));
-    create(&mut world, "short", Habit { lasts_ms: 4 * MINUTE_MS, ..GOOD });
-    let allowed = create(&mut world, "allowed", Habit { lasts_ms: 10 * MINUTE_MS, ..GOOD });
-    world.edit(allowed, |spec| spec.notify.long_running_after_s = Some(3_600));
-    run_minutes(&mut world, 26);
-    assert_eq!(deliver(&mut world), [""; 0]);
-    let is_skipped = |job| world.history.values().any(|run| run.job_id == JobId(job) && run.reason == Some(Reason::Overlap));
-    assert_eq!([1, 2, 3].map(is_skipped), [true; 3]);
+    for level in [4, 7] {
+        let mut world = world(level, "slack");
+        let skipped_once = create(&mut world, "skipped once", Habit { lasts_ms: 7 * MINUTE_MS, ..GOOD });
+        world.edit(skipped_once, |spec| spec.schedule = Some("0 */6 * * * *".into()));
+        create(&mut world, "short", Habit { lasts_ms: 4 * MINUTE_MS, ..GOOD });
+        let allowed = create(&mut world, "allowed", Habit { lasts_ms: 10 * MINUTE_MS, ..GOOD });
+        world.edit(allowed, |spec| spec.notify.long_running_after_s = Some(3_600));
+        run_minutes(&mut world, 26);
+        assert_eq!(deliver(&mut world), [""; 0]);
+        let is_skipped = |job| world.history.values().any(|run| run.job_id == JobId(job) && run.reason == Some(Reason::Overlap));
+        assert_eq!([1, 2, 3].map(is_skipped), [true; 3]);
+    }
 }

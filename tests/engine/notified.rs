@@ -11,10 +11,10 @@ use uuid::Uuid;
 
 use super::world::{DAY, Habit, World};
 
-const GOOD: Habit = Habit { lasts_ms: 100, succeeds: true };
-const BAD: Habit = Habit { lasts_ms: 100, succeeds: false };
+pub const GOOD: Habit = Habit { lasts_ms: 100, succeeds: true };
+pub const BAD: Habit = Habit { lasts_ms: 100, succeeds: false };
 
-fn put(world: &mut World, kind: &str, key: &str, value: &impl serde::Serialize) {
+pub fn put(world: &mut World, kind: &str, key: &str, value: &impl serde::Serialize) {
     let request =
         Request { id: Uuid::new_v5(&Uuid::nil(), format!("{kind} {key} {}", world.ledger.applied()).as_bytes()), is_named: false };
     let value = Some(serde_json::to_string(value).unwrap().into());
@@ -22,7 +22,7 @@ fn put(world: &mut World, kind: &str, key: &str, value: &impl serde::Serialize) 
 }
 
 /// A ledger of level 3 with a worker and a target.
-fn world() -> World {
+pub fn world() -> World {
     let mut world = World::new(DAY);
     world.worker_up("w", BTreeMap::new());
     world.apply(vec![Command::Raise { level: 3 }]);
@@ -30,16 +30,16 @@ fn world() -> World {
     world
 }
 
-fn to_ops() -> Notify {
+pub fn to_ops() -> Notify {
     Notify { to: Some(vec!["ops".into()]), ..Notify::default() }
 }
 
-fn job(name: &str, notify: Notify) -> JobSpec {
+pub fn job(name: &str, notify: Notify) -> JobSpec {
     JobSpec { notify, ..JobSpec::new(name, "*/10 * * * * *", "true") }
 }
 
 /// The waiting messages: event, number of runs, and first job.
-fn told(ledger: &Ledger) -> Vec<(Event, u64, String)> {
+pub fn told(ledger: &Ledger) -> Vec<(Event, u64, String)> {
     let told = |about: &About| match about {
         About::Jobs { event, count, runs, .. } => Some((*event, *count, runs[0].0.job_name.clone())),
         About::Cluster { .. } => None,

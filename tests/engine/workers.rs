@@ -64,6 +64,11 @@ fn lost(held: &Held, reason: Reason, at: UnixMs) -> Closing {
 }
 
 impl World {
+    fn lasts_ms(&self, held: &Held) -> i64 {
+        let of_shard = self.ledger.membership(held.run.id).and_then(|place| self.habits_of_shards.get(&place.part?));
+        of_shard.unwrap_or(&self.habits[&held.job.id]).lasts_ms
+    }
+
     pub fn set_slots(&mut self, slots: u32) {
         self.slots = slots;
         self.workers.values_mut().for_each(|worker| worker.slots = slots);
@@ -237,7 +242,7 @@ impl World {
         let runs = worker.held.values().filter_map(|held| match held.started_at {
             None => worker.is_up.then_some(held.run.start_at),
             Some(started_at) => {
-                let ends_at = worker.is_up.then_some(started_at + self.habits[&held.job.id].lasts_ms);
+                let ends_at = worker.is_up.then_some(started_at + self.lasts_ms(held));
                 ends_at.into_iter().chain(held.dies_at).min()
             }
         });
@@ -333,11 +338,12 @@ impl World {
         assert!(is_first_over, "an attempt starts while the one before it is alive:\n{}", story());
         // A run that was given up as lost may still be alive. It does not block the next run of its job.
         let beside = alive().filter(|held| held.job.id == job.id && self.ledger.open_run(held.run.id).is_some()).count();
-        assert!(job.spec.overlap == Overlap::Allow || beside <= 1, "two runs of {} at once:\n{}", job.spec.name, story());
+        let parts = job.spec.fan_out.and_then(|fan_out| fan_out.shards).unwrap_or(1) as usize;
+        assert!(job.spec.overlap == Overlap::Allow || beside <= parts, "two runs of {} at once:\n{}", job.spec.name, story());
     }
 
     fn end_due(&mut self, name: &'static str) -> bool {
-        let is_over = |held: &&Held| held.started_at.is_some_and(|at| at + self.habits[&held.job.id].lasts_ms <= self.now);
+        let is_over = |held: &&Held| held.started_at.is_some_and(|at| at + self.lasts_ms(held) <= self.now);
         let ended: Vec<RunId> = self.workers[name].held.values().filter(is_over).map(|held| held.run.id).collect();
         for id in &ended {
             let succeeds = self.habits[&self.workers[name].held[id].job.id].succeeds;

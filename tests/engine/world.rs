@@ -42,6 +42,8 @@ pub struct World {
     /// The current revision of every job.
     pub specs: BTreeMap<JobId, Job>,
     pub habits: BTreeMap<JobId, Habit>,
+    /// These shards of any job take their own time.
+    pub habits_of_shards: BTreeMap<u32, Habit>,
     pub leases: Leases,
     pub workers: BTreeMap<&'static str, Worker>,
     /// There is a leader, which answers heartbeats and decides.
@@ -84,6 +86,7 @@ impl World {
             requests: 0,
             specs: BTreeMap::new(),
             habits: BTreeMap::new(),
+            habits_of_shards: BTreeMap::new(),
             leases: Leases::default(),
             workers: BTreeMap::new(),
             has_leader: true,
@@ -294,7 +297,13 @@ impl World {
             run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some())
         };
         assert!(self.ledger.open_runs().all(is_known), "a session was forgotten while a run refers to it");
-        for run in self.ledger.open_runs() {
+        assert_eq!(self.ledger.broken_invariant(), None);
+        // `overlap` applies to each part by itself, and a step waits for it as an open run.
+        for run in self
+            .ledger
+            .open_runs()
+            .filter(|run| self.ledger.ties(run.job).is_none_or(|ties| ties.fan_out.is_none() && ties.after.is_empty()))
+        {
             let is_alone = open_jobs.insert(run.job);
             let overlap = run.job(&self.ledger).expect("an open run has a job").head().overlap;
             assert!(is_alone || overlap == Overlap::Allow, "two open runs of job {}", run.job);

@@ -1,0 +1,213 @@
+//! The health of jobs over minutes: work that hangs, late successes, and the rise to level 7. Level 6 shows what each rule prevents.
+
+use chrono_flow_ledger::{Closing, Command, Ledger};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Edge, Event, FanOut, JobId, JobSpec, Need, Notify, On, OnWorkerLost, Outcome, Overlap, Reason, RunState};
+
+use super::notified::{self, BAD, GOOD, job, to_ops};
+use super::world::{DAY, Habit, World};
+
+const HANGS: Habit = Habit { lasts_ms: 3_600_000, succeeds: true };
+
+fn world(level: u32) -> World {
+    let mut world = notified::world();
+    world.apply(vec![Command::Raise { level }]);
+    world
+}
+
+fn told(world: &World) -> Vec<String> {
+    notified::told(&world.ledger).into_iter().map(|(event, _, job)| format!("{} {job}", event.name())).collect()
+}
+
+fn minutely(name: &str, overlap: Overlap) -> JobSpec {
+    JobSpec { schedule: Some("0 * * * * *".into()), overlap, ..job(name, to_ops()) }
+}
+
+fn step(name: &str, parent: &str) -> JobSpec {
+    JobSpec { schedule: None, after: vec![Edge { job: parent.into(), on: On::Success }], ..job(name, to_ops()) }
+}
+
+/// Level 6 says nothing about the work that `create` sets up. Level 7 tells it once, after 5 minutes.
+fn assert_hanging_is_told(create: impl Fn(&mut World) -> JobId) {
+    for (level, expected) in [(6, &[][..]), (7, &["missed a"])] {
+        let mut world = world(level);
+        let id = create(&mut world);
+        world.run_to(DAY + 300_000);
+        assert_eq!(told(&world), [""; 0]);
+        world.take_over();
+        world.run_to(DAY + 600_000);
+        assert_eq!(told(&world), expected);
+        assert_eq!(world.ledger.health().of(id).is_some_and(|health| health.missed().is_some()), level == 7);
+    }
+}
+
+#[test]
+fn a_job_that_is_always_replaced_hangs() {
+    assert_hanging_is_told(|world| world.create(minutely("a", Overlap::Replace), HANGS));
+}
+
+#[test]
+fn a_flow_that_is_always_replaced_hangs() {
+    assert_hanging_is_told(|world| {
+        let root = world.create(minutely("a", Overlap::Replace), GOOD);
+        world.create(step("b", "a"), HANGS);
+        world.create(step("c", "b"), GOOD);
+        root
+    });
+}
+
+#[test]
+fn a_job_that_is_always_replaced_before_its_need_is_met_hangs() {
+    assert_hanging_is_told(|world| {
+        world.create(JobSpec { schedule: None, ..job("import", to_ops()) }, GOOD);
+        world.create(JobSpec { needs: vec![Need { job: "import".into(), within_s: 60 }], ..minutely("a", Overlap::Replace) }, GOOD)
+    });
+}
+
+#[test]
+fn a_fan_out_with_one_hung_shard_hangs_and_never_succeeds() {
+    assert_hanging_is_told(|world| {
+        let fan_out = Some(FanOut { shards: Some(2), ..FanOut::default() });
+        let id = world.create(JobSpec { fan_out, ..minutely("a", Overlap::Skip) }, HANGS);
+        world.habits_of_shards.insert(0, GOOD);
+        world.run_to(DAY + 200_000);
+        let is_green = world.history.values().any(|run| !run.is_part() && run.state == RunState::Succeeded);
+        assert_eq!(is_green, world.ledger.level() < 7);
+        id
+    });
+}
+
+#[test]
+fn a_flow_that_takes_three_periods_does_not_hang() {
+    let mut world = world(7);
+    world.create(minutely("a", Overlap::Skip), Habit { lasts_ms: 130_000, ..GOOD });
+    world.create(step("b", "a"), GOOD);
+    world.create(step("c", "b"), Habit { lasts_ms: 70_000, ..GOOD });
+    for minute in 1..20 {
+        world.run_to(DAY + minute * 60_000 + 1_000);
+        assert_eq!(world.ledger.health().iter().count(), 0);
+    }
+}
+
+#[test]
+fn a_failure_is_told_and_counted_although_its_last_retry_is_always_replaced() {
+    for (level, expected, failures) in [(6, &[][..], 0), (7, &["failure a"], 20)] {
+        let mut world = world(level);
+        let mut spec = minutely("a", Overlap::Replace);
+        spec.retry.max_attempts = 9;
+        let id = world.create(spec, BAD);
+        world.run_to(DAY + 21 * 60_000 + 1_000);
+        assert_eq!(told(&world), expected);
+        assert_eq!(world.ledger.health().failures(id), failures);
+    }
+}
+
+/// Loses the run of a job. Its worker then brings a success, before a retry can get a worker.
+fn succeed_late(world: &mut World, id: JobId) {
+    let run = world.ledger.open_runs_of(id).next().unwrap().clone();
+    for (state, reason) in [(RunState::Lost, Some(Reason::WorkerLost)), (RunState::Succeeded, None)] {
+        let outcome = Outcome { started_at: Some(run.start_at), ..Outcome::unstarted(state, reason, world.now) };
+        world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run: run.id, epoch: run.epoch, outcome }] }]);
+    }
+}
+
+#[test]
+fn a_late_success_lets_an_open_flow_go_on_and_is_told_for_one_that_has_ended() {
+    let cases: [(u32, OnWorkerLost, usize, &[&str]); 3] = [
+        (6, OnWorkerLost::Retry, 0, &[]),
+        (7, OnWorkerLost::Retry, 1, &[]),
+        (7, OnWorkerLost::Wait, 0, &["failure s", "recovery s", "failure r"]),
+    ];
+    for (level, on_worker_lost, starts, expected) in cases {
+        let mut world = world(level);
+        world.create(minutely("r", Overlap::Allow), GOOD);
+        let lost = world.create(JobSpec { on_worker_lost, ..step("s", "r") }, HANGS);
+        let last = world.create(step("t", "s"), GOOD);
+        world.run_to(DAY + 65_000);
+        succeed_late(&mut world, lost);
+        world.run_to(DAY + 70_000);
+        assert_eq!(world.starts.iter().filter(|(job, ..)| *job == last).count(), starts);
+        assert_eq!(told(&world), expected);
+    }
+}
+
+#[test]
+fn the_rise_to_level_7_repeats_no_message_and_keeps_each_alarm_and_count() {
+    let mut world = world(6);
+    let failing = world.create(minutely("failing", Overlap::Allow), BAD);
+    let counting = JobSpec { notify: Notify { after_failures: Some(9), ..to_ops() }, ..minutely("counting", Overlap::Allow) };
+    world.create(counting, BAD);
+    let hanging = world.create(minutely("hanging", Overlap::Skip), Habit { lasts_ms: 450_000, ..GOOD });
+    world.create(minutely("root", Overlap::Allow), GOOD);
+    let step = world.create(step("step", "root"), BAD);
+    world.run_to(DAY + 430_000);
+    assert_eq!(told(&world), ["failure failing", "failure step", "missed hanging"]);
+
+    world.apply(vec![Command::Raise { level: 7 }]);
+    world.take_over();
+    world.run_to(DAY + 530_000);
+    assert_eq!(told(&world).len(), 3, "the end of the hung run is no recovery");
+    assert_eq!(world.ledger.health().failures(failing), 8);
+
+    world.habits.extend([failing, hanging, step].map(|id| (id, GOOD)));
+    world.run_to(DAY + 550_000);
+    let mut later = told(&world).split_off(3);
+    later.sort();
+    assert_eq!(later, ["failure counting", "recovery failing", "recovery hanging", "recovery step"]);
+}
+
+#[test]
+fn a_failure_from_before_the_rise_is_told_if_its_retry_never_starts() {
+    let mut world = world(6);
+    let mut spec = minutely("a", Overlap::Allow);
+    spec.retry.max_attempts = 2;
+    let id = world.create(spec, BAD);
+    world.run_to(DAY + 60_500);
+    world.apply(vec![Command::Raise { level: 7 }]);
+    world.edit(id, |spec| spec.is_enabled = false);
+    world.run_to(DAY + 62_000);
+    assert!(world.ledger.was_told(id, Event::Failure));
+}
+
+#[test]
+fn a_job_that_has_recovered_leaves_no_health_in_the_ledger() {
+    let mut world = world(7);
+    let root = world.create(minutely("a", Overlap::Allow), BAD);
+    world.create(step("b", "a"), GOOD);
+    world.run_to(DAY + 70_000);
+    assert_eq!(world.ledger.health().iter().count(), 2);
+    world.habits.insert(root, GOOD);
+    world.run_to(DAY + 130_000);
+    assert_eq!(told(&world), ["failure a", "recovery a"]);
+    assert_eq!(world.ledger.health(), Ledger::default().health());
+}
+
+#[test]
+fn a_flow_that_the_ledger_has_lost_is_a_broken_invariant() {
+    let mut world = world(7);
+    let root = world.create(minutely("a", Overlap::Allow), HANGS);
+    world.create(step("b", "a"), GOOD);
+    world.run_to(DAY + 61_000);
+    mutation::switch(&[Mutation::SnapshotWithoutGroups]);
+    let mut ledger = Ledger::decode(&world.ledger.encode()).unwrap();
+    mutation::switch(&[]);
+    let run = ledger.open_runs_of(root).next().unwrap();
+    let closing = Closing { run: run.id, epoch: run.epoch, outcome: Outcome::unstarted(RunState::Succeeded, None, world.now) };
+    ledger.apply(ledger.applied() + 1, vec![Command::Close { at: world.now, runs: vec![closing] }], &mut Vec::new());
+    assert_eq!(ledger.broken_invariant(), Some((world.now, "a flow or a fan-out is missing")));
+}
+
+#[test]
+fn older_failures_that_end_together_after_a_success_open_no_alarm() {
+    let mut world = world(7);
+    let mut spec = minutely("a", Overlap::Allow);
+    spec.retry.max_attempts = 2;
+    spec.retry.backoff_s = 300;
+    let id = world.create(spec, BAD);
+    world.run_to(DAY + 130_000);
+    world.habits.insert(id, GOOD);
+    world.run_to(DAY + 190_000);
+    world.edit(id, |spec| spec.is_enabled = false);
+    assert_eq!(told(&world), ["failure a", "failure a"]);
+    assert_eq!(world.ledger.health(), Ledger::default().health());
+}
