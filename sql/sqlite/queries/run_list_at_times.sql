@@ -1,5 +1,5 @@
--- The runs for the pairs of a job and a due time in ?1, without parts and without the ids ?3. The index needs the states ?2.
--- The inner query reads only the index.
+-- The runs for the pairs of a job and a due time in ?1, without parts and without the ids ?3. The inner query reads only indexes.
+-- It needs one search for each state. Most of the states ?2 are rare, so it takes only those that occur from ?4 to ?5.
 SELECT
     id, job_id, job_name, job_revision, "trigger", retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
     exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
@@ -10,5 +10,7 @@ WHERE part IS NULL AND id IN (
     FROM json_each(?1) AS wanted
     CROSS JOIN runs AS listed INDEXED BY runs_job_state
     WHERE listed.job_id = wanted.value ->> 0 AND listed.scheduled_at = wanted.value ->> 1
-        AND listed.state IN (SELECT value FROM json_each(?2))
+        AND listed.state IN (
+            SELECT states.value FROM json_each(?2) AS states
+            WHERE EXISTS (SELECT 1 FROM runs INDEXED BY runs_state WHERE state = states.value AND scheduled_at BETWEEN ?4 AND ?5))
         AND listed.id NOT IN (SELECT unhex(value, '-') FROM json_each(?3)))

@@ -134,9 +134,10 @@ pub(super) fn of_flow(connection: &Connection, flow: RunId, step: Option<JobId>)
 }
 
 pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
-    let times = Vec::from_iter(times.iter().map(|(job, due)| [job.0, due.0]));
-    let lists = [json!(times), json!(final_states()), json!(known)].map(|list| list.to_string());
-    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(lists, read)?.collect()
+    let pairs = Vec::from_iter(times.iter().map(|(job, due)| [job.0, due.0]));
+    let due = || times.iter().map(|(_, due)| due.0);
+    let values = params![json!(pairs).to_string(), json!(final_states()).to_string(), json!(known).to_string(), due().min(), due().max()];
+    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(values, read)?.collect()
 }
 
 pub(super) fn steps_of_flows(connection: &Connection, flows: &[RunId]) -> Result<Vec<Run>> {
@@ -307,7 +308,7 @@ mod tests {
     #[test]
     fn the_runs_of_occurrences_are_chosen_by_an_index_alone() {
         for (text, parameters, search) in [
-            (sql!("run_list_at_times"), 3, "COVERING INDEX runs_job_state (job_id=? AND state=? AND scheduled_at=?)"),
+            (sql!("run_list_at_times"), 5, "COVERING INDEX runs_job_state (job_id=? AND state=? AND scheduled_at=?)"),
             (sql!("run_list_of_flows"), 1, "COVERING INDEX runs_flow (flow_id=?)"),
         ] {
             let plan = plan(text, parameters).join("\n");
