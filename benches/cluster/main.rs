@@ -51,6 +51,7 @@ fn main() -> anyhow::Result<()> {
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),
+        ("occurrences", pages::of_occurrences),
         ("versus", support::versus::run::<cluster::Cluster>),
     ])
 }

@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::database::Database;
 use crate::support::figures::{Cpu, median, percentile};
-use crate::support::{Effort, now};
+use crate::support::{Effort, now, occurrences};
 use crate::takeover::ms;
 
 const SLOTS: u32 = 16;
@@ -21,7 +21,7 @@ const TABS: usize = 100;
 const REFRESH: Duration = Duration::from_secs(3);
 const WATCHED: Duration = Duration::from_secs(21);
 /// Typical runs: one in 40 fails, one in 200 is skipped. `$1` is their number, `$2` the first instant, `$3` the time span. The ids are
-/// those of `RunId::at`.
+/// those of `RunId::at`. In the newer half, `$4` runs share each instant.
 const RUNS: &str = "INSERT INTO runs
     SELECT at / 86400000, id, at / 86400000, job_id, name, 1, 'schedule', NULL, at, 1, state, CASE state WHEN 'skipped' THEN 'missed' END,
         worker, started, started + 400, CASE state WHEN 'succeeded' THEN 0 WHEN 'failed' THEN 2 END, NULL, NULL, 0, false, NULL,
@@ -30,8 +30,8 @@ const RUNS: &str = "INSERT INTO runs
         SELECT at, job_id, name, state, (lpad(to_hex(at), 12, '0') || '7000' || '8000' || lpad(to_hex(n), 12, '0'))::uuid AS id,
             CASE WHEN state <> 'skipped' THEN 'worker-1' END AS worker, CASE WHEN state <> 'skipped' THEN at + 2 END AS started
         FROM (
-            SELECT n, $2::bigint + n * $3::bigint / $1::bigint AS at, job_id, name,
-                CASE WHEN n % 200 = 7 THEN 'skipped' WHEN n % 40 = 3 THEN 'failed' ELSE 'succeeded' END AS state
+            SELECT n, $2::bigint + (n - CASE WHEN 2 * n < $1::bigint THEN 0 ELSE n % $4::bigint END) * $3::bigint / $1::bigint AS at,
+                job_id, name, CASE WHEN n % 200 = 7 THEN 'skipped' WHEN n % 40 = 3 THEN 'failed' ELSE 'succeeded' END AS state
             FROM generate_series(0, $1::bigint - 1) AS n
             JOIN (SELECT id AS job_id, name, row_number() OVER (ORDER BY id) - 1 AS place FROM jobs) AS jobs
                 ON place = n % (SELECT count(*) FROM jobs)
@@ -51,7 +51,10 @@ pub fn run(effort: Effort) -> Result<()> {
     println!("\n## Pages, with {jobs} jobs and {runs} runs in PostgreSQL: {rounds} times each, one after the other\n");
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
     cluster.populate((0..jobs).map(job))?;
-    fill(&cluster.database, jobs as i64, runs)?;
+    fill(&cluster.database, jobs as i64, runs, 1)?;
+    for sql in [FATES, FAILURES, "VACUUM ANALYZE"] {
+        cluster.database.execute(sql, &[])?;
+    }
     let leader = cluster.wait_ready()?;
     let api = cluster.api(leader);
     println!("| page                                      | first byte, ms: p50 |   max | kB |");
@@ -81,13 +84,22 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
+pub fn of_occurrences(effort: Effort) -> Result<()> {
+    let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
+    cluster.populate(occurrences::jobs())?;
+    fill(&cluster.database, occurrences::JOBS, occurrences::runs(effort), occurrences::JOBS)?;
+    cluster.database.execute("VACUUM ANALYZE", &[])?;
+    let api = cluster.api(cluster.wait_ready()?);
+    occurrences::compare(effort, "PostgreSQL", |path| api.get(path))
+}
+
 /// Each runs once a day. They are in a hundred folders, and have one of ten labels.
 fn job(n: usize) -> JobSpec {
     let spec = JobSpec::new(&format!("team-{}/job number {n}", n % 100), &format!("{} {} * * *", n % 60, n / 60 % 24), ":");
     JobSpec { labels: [("tier".to_owned(), (n % 10).to_string())].into(), ..spec }
 }
 
-fn fill(database: &Database, jobs: i64, runs: i64) -> Result<()> {
+fn fill(database: &Database, jobs: i64, runs: i64, per_instant: i64) -> Result<()> {
     let began = Instant::now();
     while database.count("jobs")? < jobs {
         std::thread::sleep(Duration::from_millis(100)); // The recorder writes them.
@@ -100,11 +112,8 @@ fn fill(database: &Database, jobs: i64, runs: i64) -> Result<()> {
             database.execute(&format!("CREATE TABLE runs_of_{day} PARTITION OF runs FOR VALUES FROM ({day}) TO ({})", day + 1), &[])?;
         }
     }
-    database.execute(RUNS, &[&runs, &from, &(to - from)])?;
+    database.execute(RUNS, &[&runs, &from, &(to - from), &per_instant])?;
     database.execute("UPDATE run_days SET runs = (SELECT count(*) FROM runs WHERE runs.day = run_days.day)", &[])?;
-    database.execute(FATES, &[])?;
-    database.execute(FAILURES, &[])?;
-    database.execute("VACUUM ANALYZE", &[])?;
     eprintln!("the history was made in {:.0} s", began.elapsed().as_secs_f64());
     Ok(())
 }

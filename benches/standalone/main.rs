@@ -9,6 +9,7 @@ mod guardian;
 mod input;
 mod jobs;
 mod lateness;
+mod occurrences;
 mod server;
 #[path = "../support/mod.rs"]
 #[allow(dead_code)] // Not every bench uses everything in the shared code.
@@ -24,6 +25,7 @@ fn main() -> anyhow::Result<()> {
         ("jobs", jobs::run),
         ("calendars", jobs::with_calendars),
         ("backfill", support::backfill::run::<(server::Server, tempfile::TempDir)>),
+        ("occurrences", occurrences::run),
         ("input", input::run),
         ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),
     ])

@@ -6,6 +6,7 @@ pub mod burst;
 pub mod calendars;
 pub mod figures;
 pub mod flows;
+pub mod occurrences;
 pub mod starts;
 pub mod versus;
 
