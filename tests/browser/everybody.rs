@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::api::Api;
 use crate::browser::Browser;
 use crate::flows;
+use crate::occurrences::Night;
 use crate::server::{Place, eventually};
 
 /// `scripts/install-test-tools` installs it there.
@@ -51,8 +52,13 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     api.create(json!({"name": format!("etl/{}", "report".repeat(20)), "after": ["etl/load"], "command": "true"}));
     let flow = flows::start(api, &root);
     let fan_out = eventually("it fans out", || api.runs_of(&load).into_iter().find(|run| run.trigger == "after"));
+    let night = Night::fails(api);
     vec![
         ("overview", "/ui/".into()),
+        ("failed-root", format!("/ui/jobs/{}", night.root["id"])),
+        ("failed-step", night.page("")),
+        ("repeat", night.page("/repeat")),
+        ("mark-done", night.page("/mark-done")),
         ("jobs", "/ui/jobs".into()),
         ("folder", "/ui/jobs?folder=shop".into()),
         ("job", "/ui/jobs/1".into()),

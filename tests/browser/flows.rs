@@ -68,7 +68,9 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     assert_eq!(browser.eval("document.querySelector('.output')"), Value::Null);
     browser.click(".cells .failed a");
     browser.sees("shard 2 of a fan-out");
+    browser.click(".again summary");
     browser.sees("Run only this job again, all parts");
+    browser.click(".again summary");
     api.patch(&split, json!({"command": "true"}));
     browser.press("Resume the flow");
     draws(&browser, "etl/load: Succeeded");
@@ -77,7 +79,7 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     browser.until("document.querySelector('.times .job').offsetWidth > 120");
     browser.resize(1_280, 800);
     browser.go("/ui/jobs/2");
-    assert_eq!(browser.eval("document.querySelectorAll('#newest + table tbody tr').length"), 2, "two attempts, and no parts");
+    assert_eq!(browser.eval("document.querySelectorAll('#newest ~ details tbody tr').length"), 2, "two attempts, and no parts");
 
     browser.go("/ui/jobs");
     for control in ["[name=job][value='1']", "[name=job][value='2']", ".bulk [value=delete]"] {
@@ -107,10 +109,9 @@ fn a_failure_after_a_successful_root_shows_until_a_resume_mends_it() {
     let first = start(&api, &root);
     shows("/ui/", "1 flow failed in a later step");
     let newest = format!("/ui/runs/{}", start(&api, &root));
-    for path in ["/ui/", "/ui/jobs/2"] {
-        let page = shows(path, "2 flows failed in a later step");
-        assert!(page.contains(&format!("{newest}\">Show the newest")) && !page.contains(&api.runs_of(&undo)[0].id), "{page}");
-    }
+    let page = shows("/ui/", "2 flows failed in a later step");
+    assert!(page.contains(&format!("{newest}\">Show the newest")) && !page.contains(&api.runs_of(&undo)[0].id), "{page}");
+    shows("/ui/jobs/2", "<span>2 failed</span>");
     for text in ["a/undo: Not needed", "a/next: Skipped", "<code>a/work</code>", "have succeeded: <b><bdi>a/clean<", "Run the flow again"] {
         shows(&newest, text);
     }
@@ -141,7 +142,7 @@ fn a_large_fan_out_has_a_light_page_and_does_not_hide_earlier_runs() {
     let page = api.get(&format!("/ui/runs/{}", runs[0])).text;
     assert!(page.len() < 30_000 && page.contains("2 failed") && page.contains("9,998 skipped"), "{page}");
     let page = api.get("/ui/jobs/1").text;
-    assert!(runs.iter().all(|run| page.contains(run)) && page.matches("<tr").count() == 3, "{page}");
+    assert!(runs.iter().all(|run| page.contains(run)) && page.matches("<tr").count() == 2 * 3, "{page}");
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn a_manual_run_that_is_skipped_or_waits_says_so() {
         eventually("it runs", || api.runs_of(&job).into_iter().find(|run| run.state == "running"));
     }
     let browser = Browser::open(server.address());
-    for (job, text) in [(1, "This run was skipped: the previous run was still running"), (2, "This run waits until the run of")] {
+    for (job, text) in [(1, "This run was skipped: a previous run was still running"), (2, "This run waits until the run of")] {
         browser.go(&format!("/ui/jobs/{job}"));
         browser.press("Run now");
         browser.sees(text);

@@ -67,15 +67,21 @@ pub fn day(occurrence: &Occurrence, clock: &Clock) -> Markup {
 pub fn notice(occurrence: &Occurrence, shown: Option<&Run>, clock: &Clock) -> Markup {
     let step = occurrence.step.as_ref().and_then(|step| step.run_id);
     let run = step.unwrap_or(occurrence.run_id);
+    let is_in_flow = |run: &Run| run.job_id != occurrence.job_id && run.flow.as_ref().map(|place| place.id) == occurrence.flow_id;
+    let verb = match occurrence.result {
+        OccurrenceResult::Failed => " has ",
+        OccurrenceResult::Missed => " was ",
+        _ => " is ",
+    };
     html! {
         div class={ "notice " (look(occurrence.result)) } data-result=(occurrence.result.name()) {
             (icon(look(occurrence.result)))
             p {
-                b { "The work for " (clock.with_day(occurrence.due_at)) ": " (occurrence.result.name()) }
+                b { "The work for " (clock.with_day(occurrence.due_at)) (verb) (occurrence.result.name()) }
                 @if let Some(took) = took(occurrence) { ", after " (took) } ". "
-                @if occurrence.cause.is_some() { (prose(&occurrence.text)) " " }
+                @if occurrence.step.is_some() || occurrence.cause.is_some_and(|cause| cause != Cause::Failed) { (prose(&occurrence.text)) " " }
                 @if occurrence.is_partial { "It ran without the other steps of its flow. " }
-                @if shown.is_none_or(|shown| shown.id != run) {
+                @if shown.is_none_or(|shown| shown.id != run && (step.is_some() || !is_in_flow(shown))) {
                     a href={ "/ui/runs/" (run) } { @if step.is_some() { "Show that step" } @else { "Show the run that counts" } }
                 }
             }

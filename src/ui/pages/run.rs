@@ -88,7 +88,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
             }
             div data-live="held" { (held(page, clock)) }
             div data-live="occurrence" {
-                @if let Some(own) = page.occurrence() { (occurrences::notice(own, Some(run), clock)) }
+                @if let Some(root) = page.occurrences.first() { (occurrences::notice(root, Some(run), clock)) }
             }
             div data-live="flow" {
                 @if let Err(why) = page.flow { div.notice.skipped { (icon("skipped")) p { "Can’t read the flow of this run now: " (why) } } }
@@ -146,7 +146,11 @@ fn actions(page: &RunPage, clock: &Clock) -> Markup {
                 (repairs(page, clock))
                 @if page.is_open_to_backfill { (backfills::offer(job.id, run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at.plus_secs(1), Only::Missing)) }
                 @if run.trigger == Trigger::Manual && run.flow.is_none() { (again(run, job)) }
-                @else if !run.is_backfill() {
+                @else if run.is_backfill() {
+                    @if let Some(root) = page.step().map_or(Some(job.id), |(flow, ..)| flow.steps[0].job_id) {
+                        (backfills::offer(root, run.scheduled_at, run.scheduled_at.plus_secs(1), Only::All))
+                    }
+                } @else {
                     details.menu.others.again data-needs="operator" {
                         summary.button { "Run again for now" }
                         div { p.muted { "A new run for the present time. It does not do the work for " (clock.with_day(run.scheduled_at)) "." } (again(run, job)) }

@@ -3,7 +3,9 @@
 use serde_json::json;
 
 use crate::api::Api;
+use crate::flows::start;
 use crate::user::{Form, User, has, says};
+use crate::wait::eventually;
 
 use super::YES;
 
@@ -31,4 +33,32 @@ pub fn flows(user: &mut User, api: &Api) {
     }
     user.uses(Form::at(format!("{root}/delete"), YES), "location.pathname === '/ui/jobs'");
     assert_eq!(api.get(&format!("/jobs/{child}")).expect(200)["deleted_links"], json!(["flow/a"]));
+}
+
+pub fn repairs(user: &mut User, api: &Api) {
+    let job = |name: &str, command: &str, after: &[&str]| {
+        api.create(
+            json!({"name": name, "command": command, "after": after, "parameters": {"ROWS": "0"}, "worker_selector": {"stays": "yes"}}),
+        )
+    };
+    let [root, step, last] = [job("mend/a", "true", &[]), job("mend/b", "false", &["mend/a"]), job("mend/c", "true", &["mend/b"])];
+    let first = start(api, &root);
+    user.has_changed(4);
+    let ends_as = |result: &str| {
+        eventually(result, || Some(api.get(&format!("/runs/{first}/occurrence")).json()).filter(|it| it["result"] == result))
+    };
+    let page = |name: &str| format!("/ui/runs/{}/{name}", ends_as("failed")["step"]["run_id"].as_str().unwrap());
+    for action in ["repeat", "repeat_only", "repeat_from"] {
+        user.uses(Form::at(page("repeat"), format!("[value={action}]")), &has("#story"));
+    }
+    let mark = Form::at(page("mark-done"), "[value=mark_done]").with("reason", "Loaded by hand").with("values", "ROWS=7");
+    user.uses(mark.refusing("values", "COLUMNS=7", "no later step"), &says("Loaded by hand"));
+    ends_as("done");
+    assert_eq!(api.runs_of(&step).iter().filter(|run| run.state == "failed").count(), 4);
+    assert_eq!(api.get(&format!("/jobs/{}/occurrences", last["id"])).json()[0]["parameters"]["ROWS"], "7");
+
+    // Without later steps, the form has no values.
+    let alone = api.wait_ended(api.run_now(&step, None)["id"].as_str().unwrap()).id;
+    user.has_changed(1);
+    user.uses(Form::at(format!("/ui/runs/{alone}/mark-done"), "[value=mark_done]").with("reason", "Not needed"), &says("Not needed"));
 }

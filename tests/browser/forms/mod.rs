@@ -45,6 +45,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/locks.rs", 1),
+    ("pages/repair.rs", 1),
     ("pages/run.rs", 1),
     ("pages/runs/filters.rs", 1),
     ("pages/targets.rs", 3),
@@ -115,6 +116,7 @@ fn use_every_form(way: Way) {
     files::import(&mut user);
     flows::locks(&mut user, &api);
     flows::flows(&mut user, &api);
+    flows::repairs(&mut user, &api);
     calendars::calendars(&mut user, &api);
     calendars::skips_and_backfills(&mut user, &api);
     admin::targets(&mut user, &inbox);

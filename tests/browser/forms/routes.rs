@@ -13,6 +13,8 @@ const ON_PAGES: &[(&[&str], &str, &str)] = &[
     (&["POST /jobs/{id}/run"], "/ui/jobs/1/run", "[value=start]"),
     (&["POST /runs/{run}/cancel"], "/ui/runs/", "[value=cancel]"),
     (&["POST /runs/{run}/resume"], "/ui/jobs/", "[value=resume_flow]"),
+    (&["POST /runs/{run}/repeat"], "/ui/runs/", "[value=repeat]"),
+    (&["POST /runs/{run}/mark-done"], "/ui/runs/", "[value=mark_done]"),
     (&["PUT /locks/{name}"], "/ui/locks", ".primary"),
     (&["DELETE /locks/{name}"], "/ui/locks", "[name=delete]"),
     (&["PUT /calendars/{name}"], "/ui/calendars", "[value=close]"),

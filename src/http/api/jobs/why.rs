@@ -41,7 +41,8 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     if is_step && facts.run().is_none() {
         // A step has the instant of its root, which may lie anywhere in the minute.
         let root = read_root(context, id, at).await?;
-        let due = first_in_minute(context, id, at).await?.or(root.as_ref().map(|(_, root)| root.at));
+        let of_root = root.as_ref().filter(|(_, root)| root.run().is_some()).map(|(_, root)| root.at);
+        let due = first_in_minute(context, id, at).await?.into_iter().chain(of_root).min().or(root.as_ref().map(|(_, root)| root.at));
         facts = read(context, id, due.unwrap_or(at)).await?.unwrap_or(facts);
         if facts.run().is_none() {
             facts.flow = root.as_ref().and_then(|(_, root)| root.flow.clone());

@@ -77,7 +77,7 @@ async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, occurrences: &[Occ
     let culprit = history::run(&visit.context.store, &visit.context.engine, culprit).await.ok().flatten();
     let own = culprit.as_ref().filter(|run| run.job_id == job.id && Verdict::of_run(run) == newest.verdict);
     Concern {
-        verdict: Some(newest.verdict),
+        verdict: Some(occurrence.map(Occurrence::verdict).filter(|it| *it == Verdict::OPEN).unwrap_or(newest.verdict)),
         text: own.map_or_else(|| newest.verdict.sentence(step.and_then(|step| step.job_name.as_deref())), ending::sentence),
         count: health.left().map(|times| times.count).sum(),
         since: health.left().next().map(|times| times.first),

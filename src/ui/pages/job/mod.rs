@@ -60,8 +60,8 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
                         section aria-labelledby="newest" {
                             h2 #newest { "History" }
                             @if !page.occurrences.is_empty() { (occurrences::table(page.occurrences, page.runs, clock)) }
-                            details.fold.first open[page.occurrences.is_empty()] { summary { "Newest runs" } (runs::table(page.runs, clock, false)) }
-                            p { a href={ "/ui/runs?job=" (id) } { "All runs of this job" } }
+                            details.fold open[page.occurrences.is_empty()] { summary { "Newest runs" } (runs::table(page.runs, clock, false)) }
+                            p.first { a href={ "/ui/runs?job=" (id) } { "All runs of this job" } }
                         }
                         (plots::plots(history, clock))
                     }
@@ -93,7 +93,9 @@ fn balance(history: &History, job: JobId, has_runs: bool, clock: &Clock) -> Mark
         @if total.due.max(total.recorded()) == 0 {
             @if !has_runs { "No runs in" } @else { "Runs of" } " the last " (history.period.name())
         } @else {
-            (widgets::balance(total, history.unexplained, &format!("job={job}&since={since}&")))
+            // The failed runs of a flow belong to other jobs.
+            @let own = if history.flows_since.is_some() { String::new() } else { format!("job={job}&") };
+            (widgets::balance(total, history.unexplained, &format!("{own}since={since}&")))
             @if history.has_more_unexplained { " or more" }
         }
     }
