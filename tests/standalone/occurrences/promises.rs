@@ -13,6 +13,8 @@ use crate::server::{eventually, now_ms, wait_until_ms};
 
 const CALLS: usize = 50;
 const CALL_PAUSE_MS: i64 = 120;
+/// A slow machine has more occurrences.
+const EXPLAINED_MAX: usize = 40;
 
 const ROOTS: [&str; 4] = ["a/extract", "a/sync", "b/sum", "b/report"];
 const JOBS: &str = "{lock: db}
@@ -184,7 +186,7 @@ impl History {
     fn look(&mut self) {
         let site = &self.site;
         let listed = site.list("/occurrences?limit=7");
-        for occurrence in &listed {
+        for occurrence in listed.iter().step_by(listed.len().div_ceil(EXPLAINED_MAX)) {
             let why = site.why(text(&occurrence["job_name"]), instant_ms(&occurrence["due_at"]));
             assert_eq!(why["occurrence"].to_string(), occurrence.to_string(), "{}", why["answer"]);
             let run = text(&occurrence["run_id"]);

@@ -52,7 +52,7 @@ fn a_failing_job_keeps_its_metric_behind_many_older_jobs() {
 
 #[test]
 fn a_pause_that_has_ended_costs_a_lost_run_no_retry() {
-    let mut site = Site::new("{name: sync, on_worker_lost: retry, retry: {max_attempts: 2, backoff_s: 0}}");
+    let mut site = Site::new("{name: sync, retry: {max_attempts: 2, backoff_s: 0}}");
     site.set("sync", "hold");
     let due = site.fire("sync");
     site.wait_starts("sync", 1);
