@@ -307,7 +307,15 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         let past =
             PastFlow { steps, parts: BTreeMap::new(), parameters: [(0, values.clone())].into(), moved_from: Some(DAY), is_manual: false };
         let request = Request { id: flow.0, is_named: false };
-        OccurrenceCommand::Repair(Box::new(Repair { at, request, flow, action, past: Some(past), checked_at: Some(1), is_overtaken: true }))
+        OccurrenceCommand::Repair(Box::new(Repair {
+            at,
+            request,
+            flow,
+            action,
+            past: Some(past),
+            checked_at: Some(1),
+            overtaken: vec![job],
+        }))
     };
     let commands = [
         repair(1, RepairAction::MarkDone { job, note: "n".into(), values: values.clone() }),

@@ -10,8 +10,8 @@ use serde::de::IgnoredAny;
 use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_model::worker::WorkerRefusal;
 use chrono_flow_model::{
-    AccessRule, Cause, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Reason, Repaired, Role, Run,
-    RunId, RunState, Target, TargetKind, Trigger, Trouble, UnixMs, Wait, WaitKind, WorkerId, WorkerInfo, WorkerState,
+    AccessRule, Cause, Date, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Reason, Repaired,
+    Role, Run, RunId, RunState, Target, TargetKind, Trigger, Trouble, UnixMs, Wait, WaitKind, WorkerId, WorkerInfo, WorkerState,
 };
 
 use super::fields::fields;
@@ -78,6 +78,7 @@ summaries! {
         job_name: String,
         due_at: UnixMs,
         moved_from: Option<UnixMs>,
+        date: Option<Date>,
         result: Open<OccurrenceResult>,
         cause: Option<Open<Cause>>,
         text: String,

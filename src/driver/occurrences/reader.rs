@@ -8,7 +8,7 @@ use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::{self, Today};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
-use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
 use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, StoreError};
 
@@ -109,7 +109,18 @@ impl<'a> Reader<'a> {
         let mut runs =
             Vec::from_iter(found.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))));
         runs.extend(found.runs.into_values());
-        Ok(history::families(runs, &Today(&self.ledger)))
+        let mut families = history::families(runs, &Today(&self.ledger));
+        self.add_dates(families.iter_mut().flat_map(|family| &mut family.occurrences));
+        Ok(families)
+    }
+
+    fn add_dates<'o>(&self, occurrences: impl IntoIterator<Item = &'o mut Occurrence>) {
+        let mut roots = BTreeMap::new();
+        for it in occurrences {
+            let root = roots.entry(self.ledger.root_of(it.job_id)).or_insert_with_key(|root| self.ledger.job(*root).map(Box::new));
+            let due = Due { at: it.due_at, moved_from: it.moved_from };
+            it.date = root.as_ref().map(|root| LocalClock::of(&root.spec).date(self.ledger.origin_of(root, due)));
+        }
     }
 
     pub fn add_stored(&self, found: &mut Found, rows: Vec<Run>) {
@@ -153,6 +164,7 @@ impl<'a> Reader<'a> {
         }
         skipped.count = skipped.count.saturating_sub(repaired.len() as u64);
         skipped.first_due_at.take_if(|first| *first == skipped.due_at);
+        self.add_dates([&mut skipped]);
         Ok((skipped.count > 0).then_some(skipped))
     }
 }

@@ -18,6 +18,8 @@ use super::flows::refusals::{Subject, names, refusal};
 
 /// A resume works without the database. It waits this long for what the history knows.
 const HISTORY_WAIT: Duration = Duration::from_secs(2);
+/// A failed repair of a further step opens an alarm, even if a later time of that step is done.
+const ASKED_STEPS_MAX: usize = 100;
 
 #[deny(clippy::missing_trait_methods)]
 #[async_trait]
@@ -56,12 +58,12 @@ impl OccurrencesApi for EngineHandle {
         if reader.ledger.has_repaired(&request) {
             return Ok(RepairPlan { run, root: root.clone(), command: None, selected: Vec::new(), stale: Vec::new(), paused: Vec::new() });
         }
-        reader.wants_parts = false;
-        let is_overtaken = reader.newest_done(root.job_id, Some(root.due_at)).await?.is_some();
+
+        let overtaken = self.inner.overtaken(root.job_id, root.due_at).await?;
         let field = if matches!(asked, RepairRequest::RepeatOnly(_)) { "only" } else { "from" };
         let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
         let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
-        Ok(RepairPlan { command: plan.command.map(|command| Repair { is_overtaken, ..command }), ..plan })
+        Ok(RepairPlan { command: plan.command.map(|command| Repair { overtaken, ..command }), ..plan })
     }
 
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
@@ -93,6 +95,19 @@ impl OccurrencesApi for EngineHandle {
 }
 
 impl EngineState {
+    /// See `Repair::overtaken`.
+    async fn overtaken(&self, root: JobId, due: UnixMs) -> Result<Vec<JobId>, EngineError> {
+        let mut reader = Reader::strict(self);
+        if reader.newest_done(root, Some(due)).await?.is_some() {
+            return Ok(vec![root]);
+        }
+        let mut steps = Vec::new();
+        for step in reader.ledger.later_steps(root).into_iter().take(ASKED_STEPS_MAX) {
+            steps.extend(reader.newest_done(step, Some(due)).await?.map(|_| step));
+        }
+        Ok(steps)
+    }
+
     /// The command that resumes a flow. Fails if another repair has done its work.
     pub(super) async fn resume_command(
         &self,
@@ -108,9 +123,9 @@ impl EngineState {
             let families = reader.families_at([(root, flow.scheduled_at)]).await?;
             let is_own = |run: &chrono_flow_model::Run| run.flow.as_ref().is_some_and(|place| place.id == flow.id);
             let own = families.iter().find(|family| family.runs.iter().any(is_own)).and_then(|family| family.of(root)).cloned();
-            Ok::<_, EngineError>((own, reader.newest_done(root, Some(flow.scheduled_at)).await?.is_some()))
+            Ok::<_, EngineError>((own, self.overtaken(root, flow.scheduled_at).await?))
         };
-        let (own, is_overtaken) = tokio::time::timeout(HISTORY_WAIT, reading).await.ok().and_then(Result::ok).unwrap_or_default();
+        let (own, overtaken) = tokio::time::timeout(HISTORY_WAIT, reading).await.ok().and_then(Result::ok).unwrap_or_default();
         let done = own.filter(|it| it.result == OccurrenceResult::Done && it.flow_id != Some(flow.id) && !reader.ledger.has_made(&request));
         if let Some(done) = done {
             let cause = format!("a later repair has done the work for this time, in run {}", done.run_id);
@@ -119,8 +134,7 @@ impl EngineState {
         if reader.ledger.level() < OCCURRENCES {
             return Ok(Command::Flow(FlowCommand::Resume { at, request, flow: flow.id, from }));
         }
-        let repair =
-            Repair { at, request, flow: flow.id, action: RepairAction::Resume { from }, past: None, checked_at: None, is_overtaken };
+        let repair = Repair { at, request, flow: flow.id, action: RepairAction::Resume { from }, past: None, checked_at: None, overtaken };
         Ok(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))))
     }
 }
@@ -146,18 +160,20 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
         ),
         Objection::ValueGone(step, name) => FlowError::new(
             "values_gone",
-            format!("the value that earlier steps wrote for `{name}` is no longer kept, and this step needs it"),
+            format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),
             REPEAT_ALL,
         )
         .about(vec![step]),
         Objection::ValueMissing(step, name) => {
-            let advice = "Give the value that the command would have written. It may be empty";
-            FlowError::new("value_missing", format!("the next step needs a value for `{name}`"), advice).at("values").about(vec![step])
+            let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
+            FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])
         }
-        Objection::ValueUnused(name) => {
-            FlowError::new("invalid_value", format!("no later step has the parameter `{name}`"), "Check the name, or leave it out")
-                .at("values")
-        }
+        Objection::ValueUnused(name) => FlowError::new(
+            "invalid_value",
+            format!("no later step that is still to run has the parameter `{name}`"),
+            "Check the name, or leave it out",
+        )
+        .at("values"),
         Objection::DoneAlready(left) if left.is_empty() => {
             FlowError::new("done_already", "this work is done, or was not needed", "There is nothing to mark")
         }

@@ -8,7 +8,7 @@ use foldhash::{HashMap, HashSet};
 use crate::volatile::timeline::Timeline;
 use chrono_flow_ledger::{Effect, Ledger};
 use chrono_flow_model::runs::ending;
-use chrono_flow_model::runs::flow::flow_result;
+
 use chrono_flow_model::{JobId, Membership, Occurrence, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::telemetry::metrics;
@@ -155,7 +155,7 @@ fn ended_flow(before: &Ledger, ledger: &Ledger, place: &Membership, at: UnixMs) 
     let had_ended = old.is_some_and(|old| old.ended_at.is_some() && old.resumes >= place.resumes);
     let flow = kept.or(old).filter(|_| !had_ended && kept.is_none_or(|kept| kept.ended_at.is_some()))?;
     // The ledger forgets a flow when it succeeds.
-    let state = flow_result(kept.iter().flat_map(|kept| kept.ends()).map(|end| (end.state, end.reason)));
+    let state = kept.map_or(RunState::Succeeded, |kept| kept.state());
     Some(Run {
         job_name: flow.members.first()?.name.to_string(),
         flow: Some(Box::new(place.clone())),

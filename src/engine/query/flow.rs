@@ -29,7 +29,7 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
     };
     let (state, finished_at) = match group {
         Some(group) if group.ended_at.is_none() => (RunState::Running, None),
-        Some(group) => (flow_result(group.ends().map(|end| (end.state, end.reason))), group.ended_at),
+        Some(group) => (group.state(), group.ended_at),
         None => (result_of_rows(&steps), steps.iter().filter_map(|step| step.run.as_ref()?.finished_at).max()),
     };
     let is_resumable = group.is_some() && state.is_final();
@@ -132,7 +132,7 @@ pub fn failed_since(ledger: &Ledger, since: UnixMs) -> BTreeMap<JobId, FailedFlo
     let mut found = BTreeMap::new();
     for (ended_at, group) in ledger.kept_flows().take_while(|(ended_at, _)| *ended_at >= since) {
         if let Some(root) = group.ends().next().filter(|root| root.state == RunState::Succeeded)
-            && flow_result(group.ends().map(|end| (end.state, end.reason))) == RunState::Failed
+            && group.state() == RunState::Failed
         {
             found.entry(group.job()).or_insert(FailedFlows { count: 0, newest: (ended_at, root.run) }).count += 1;
         }

@@ -129,6 +129,7 @@ impl Ledger {
             effective_from: missed_up_to.map_or(head.effective_from, |up_to| head.effective_from.max(up_to)),
             ..head
         };
+        self.keep_day(&old, Some(&definition.text));
         let incidents = self.incidents_of(id);
         self.enter(turn, &head, &definition.text, &write.author);
         self.resolve_ended(write.at, incidents);
@@ -232,7 +233,7 @@ impl Ledger {
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
         self.end_marks(turn, write.at, id);
-        self.keep_day(&old);
+        self.keep_day(&old, None);
         self.tell_cut_off(write.at, id, None);
         let incidents = self.incidents_of(id);
         let hash = self.uncount(&old);

@@ -44,8 +44,8 @@ pub struct Repair {
     pub past: Option<PastFlow>,
     /// The index of the ledger that the request was checked with. None if it depends on no check.
     pub checked_at: Option<u64>,
-    /// The history has a later occurrence that is done.
-    pub is_overtaken: bool,
+    /// The steps that have a later occurrence in the history that is done. The root stands for all.
+    pub overtaken: Vec<JobId>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -1,8 +1,9 @@
 //! The result of a fan-out (PROTOCOL I3), and the verdicts on the steps of a flow (K1).
 
 use chrono_flow_model::runs::flow::{flow_result, is_failed_part};
-use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Verdict};
+use chrono_flow_model::{Cause, OccurrenceResult, Outcome, Reason, RunId, RunState, UnixMs, Verdict};
 
+use super::round::RoundKind;
 use super::state::{End, FlowState, Group, GroupId, Member};
 
 /// The result of a fan-out names this many of its failed parts.
@@ -34,7 +35,13 @@ impl Member {
 impl FlowState {
     pub fn verdicts(&self, id: RunId, flow: &Group) -> Vec<Verdict> {
         Verdict::of_steps(flow.members.iter().zip(0..).map(|(member, step)| {
-            let own = member.verdict();
+            let is_marked =
+                self.rounds.get(&id).is_some_and(|round| matches!(round.kind, RoundKind::MarkDone { step: marked, .. } if marked == step));
+            let own = if is_marked && member.has_succeeded() {
+                Verdict::new(OccurrenceResult::Done, Cause::MarkedDone)
+            } else {
+                member.verdict()
+            };
             let is_cancelled = member.end.is_some_and(|end| end.state == RunState::Cancelled && end.started_at.is_some());
             let parts = is_cancelled.then(|| self.groups.get(&GroupId::of_parts(id, step))).flatten();
             (parts.map_or(own, |parts| own.with_parts(parts.members.iter().map(|part| part.verdict()))), &member.after[..])
@@ -44,7 +51,12 @@ impl FlowState {
 
 impl Group {
     /// The state of a flow that has ended.
-    pub(crate) fn state(&self) -> RunState {
+    #[doc(hidden)]
+    pub fn state(&self) -> RunState {
+        let is_left = |step: &Member| step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)) && step.is_set_free(self);
+        if self.members.iter().any(|step| is_left(step)) {
+            return RunState::Failed;
+        }
         flow_result(self.ends().map(|end| (end.state, end.reason)))
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::packed::PackedJob;
-use chrono_flow_model::{UnixMs, Values};
+use chrono_flow_model::{JobId, UnixMs, Values};
 
 /// An invariant of the ledger that does not hold. `apply` goes on, and the cluster gets a trouble.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +22,8 @@ pub(crate) struct Round {
     pub has_run: bool,
     /// A later occurrence was done when the repair began.
     pub is_overtaken: bool,
+    /// The same for single steps.
+    pub overtaken_steps: Vec<JobId>,
     /// The flow came from the history for this round.
     pub is_recalled: bool,
 
@@ -33,8 +35,8 @@ pub(crate) struct Round {
     pub ended_in: u64,
     /// The request that brought the flow from the history. It goes into the ids of runs, because the history may have lost rounds.
     pub recalled_by: Option<Uuid>,
-    /// The root, if it was deleted. The other steps still need its zone and calendar.
-    pub deleted_root: Option<PackedJob>,
+    /// The root as it was, if it was deleted or got another zone. So all steps have the same day.
+    pub first_root: Option<PackedJob>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -55,3 +55,10 @@ impl Group {
         self.members.iter().all(|member| member.end.is_some())
     }
 }
+
+impl Member {
+    /// Whether the edges of a skipped step hold now, because its parent was repeated alone.
+    pub(crate) fn is_set_free(&self, flow: &Group) -> bool {
+        flow.stop.is_none() && flow.broken_edge(self).is_none()
+    }
+}

@@ -6,7 +6,7 @@ use crate::testing::mutation::{self, Mutation};
 use crate::{RunId, UnixMs};
 
 use super::occurrence::Occurrence;
-use super::verdict::{Concern, Verdict};
+use crate::runs::verdict::{Concern, Verdict};
 
 /// A job keeps this many undone occurrences. Older ones are only counted.
 const KEPT_MAX: usize = 16;

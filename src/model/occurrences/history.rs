@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use crate::testing::mutation::{self, Mutation};
 use crate::{JobId, JobStep, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
-use super::cause::Cause;
 use super::occurrence::{CauseStep, Occurrence};
-use super::verdict::{OccurrenceResult, Verdict};
+use crate::runs::cause::Cause;
+use crate::runs::verdict::{OccurrenceResult, Verdict};
 
 /// The edges between today's jobs. They stand in where a root has no flow on record.
 pub trait Edges {
@@ -144,7 +144,7 @@ impl<'a> Line<'a> {
     }
 
     /// The line with the highest rank gives the result: an open one, or the last that has started, or else the fire itself.
-    fn rank(&self) -> (u8, Option<UnixMs>) {
+    fn rank(&self) -> (u8, Option<UnixMs>, Option<u32>) {
         let repairs = self.runs.iter().filter(|run| is_repair(run));
         let repaired_at =
             repairs.filter_map(|run| run.flow.as_ref().map(|place| place.released_at).or(run.decided_at).or(run.finished_at)).max();
@@ -157,7 +157,8 @@ impl<'a> Line<'a> {
             () if any(|run| matches!(run.reason, Some(Reason::Calendar | Reason::Superseded))) => 1,
             () => 2,
         };
-        (class, repaired_at)
+        // A retry begins a line of its own if its job has got `fan_out` meanwhile.
+        (class, repaired_at, self.runs.iter().map(|run| run.attempt).max())
     }
 
     fn verdict(&self, run: &Run) -> Verdict {
@@ -225,6 +226,7 @@ impl<'a> Line<'a> {
             job_name: run.job_name.clone(),
             due_at: run.scheduled_at,
             moved_from: None,
+            date: None,
             result: verdict.result,
             cause: verdict.cause,
             text: verdict.sentence(culprit.map(|run| &*run.job_name)),

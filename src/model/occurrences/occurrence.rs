@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{JobId, RunId, UnixMs};
+use crate::{Date, JobId, RunId, UnixMs};
 
-use super::cause::Cause;
-use super::verdict::{OccurrenceResult, Verdict};
+use crate::runs::cause::Cause;
+use crate::runs::verdict::{OccurrenceResult, Verdict};
 
 /// The work of one job for one due time, with all its attempts, parts, later steps and repairs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
@@ -21,6 +21,8 @@ pub struct Occurrence {
     pub due_at: UnixMs,
     /// If a calendar has moved it to `due_at`: its time by the schedule.
     pub moved_from: Option<UnixMs>,
+    /// The day that the work is for, as in `CHRONO_FLOW_DATE`, by today's zone of the job or its root. null: the job was deleted.
+    pub date: Option<Date>,
     /// The result.
     pub result: OccurrenceResult,
     /// The cause for the result, as a code for programs. null: it is open, or its commands have succeeded.

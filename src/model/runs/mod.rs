@@ -1,9 +1,13 @@
 //! Runs.
 //!
 //! - `run`: one attempt, from its decision to its end. `ending`: that end as a sentence. `output`: what the command has printed.
-//! - `flow`: a whole flow, and its result.
+//! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
+//! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
 
+pub mod cause;
 pub mod ending;
 pub mod flow;
 pub mod output;
 pub mod run;
+pub mod verdict;
+pub mod wait;

@@ -1,6 +1,6 @@
 //! Plans a repeat or a mark: finds the flow to open, and checks that each step will have its values (PROTOCOL K4). Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
@@ -114,7 +114,7 @@ impl Planner<'_> {
                 action,
                 past,
                 checked_at: Some(self.ledger.applied()),
-                is_overtaken: false,
+                overtaken: Vec::new(),
             }),
         })
     }
@@ -227,7 +227,11 @@ impl Planner<'_> {
             if number == 0 || !has_lost_values {
                 continue;
             }
-            let (known, mut gone) = self.earlier_parameters(flow, step, run);
+            let (mut known, mut gone) = self.earlier_parameters(flow, step, run);
+            // A step before it was repeated alone since, and may have written other values.
+            if self.is_stale(flow, selections, step, run) {
+                gone.extend(std::mem::take(&mut known).into_keys());
+            }
             if let RepairAction::MarkDone { job, values, .. } = action {
                 gone.retain(|name| !values.contains_key(name) && *job != step.job && !self.is_for_failure_of(flow, step, *job));
             }
@@ -240,6 +244,20 @@ impl Planner<'_> {
         Ok(past)
     }
 
+    /// Whether an ancestor that does not run again has run after this step.
+    fn is_stale(&self, flow: &Group, selections: &[Selection], step: &Member, run: &Run) -> bool {
+        let round = |run: &Run| run.flow.as_ref().map(|place| place.resumes);
+        let mut ancestors = BTreeSet::from_iter(step.after.iter().map(|edge| edge.step as usize));
+        while let Some(number) = ancestors.pop_last() {
+            let Some(ancestor) = flow.members.get(number) else { continue };
+            if !selections[number].is_selected() && self.counted(ancestor.job).is_some_and(|its| round(its) > round(run)) {
+                return true;
+            }
+            ancestors.extend(ancestor.after.iter().map(|edge| edge.step as usize).filter(|parent| *parent < number));
+        }
+        false
+    }
+
     fn is_for_failure_of(&self, flow: &Group, step: &Member, parent: JobId) -> bool {
         step.after.iter().any(|edge| edge.on == On::Failure && flow.members.get(edge.step as usize).is_some_and(|it| it.job == parent))
     }
@@ -247,6 +265,8 @@ impl Planner<'_> {
     /// The parameters that a step had or would have had, and the names of those that the history can't tell.
     fn earlier_parameters(&self, flow: &Group, step: &Member, run: &Run) -> (Values, Vec<String>) {
         let has_started = |run: &&Run| run.started_at.is_some() && run.trigger != Trigger::MarkDone;
+        // A mark has no parameters, but the try before it has.
+        let run = run.retry_of.filter(|_| run.trigger == Trigger::MarkDone).and_then(|before| self.family.run(before)).unwrap_or(run);
         let is_unchanged = self.ledger.packed_job(step.job).is_some_and(|job| job.head().revision == run.job_revision);
         // A parent that fails writes no values. So its roll-back gets what the parent was given.
         let failing = step.after.iter().filter(|edge| edge.on == On::Failure && step.after.len() == 1);
@@ -290,17 +310,17 @@ impl Planner<'_> {
         if let Some(name) = values.keys().find(|name| later().all(|(step, _)| !self.declared(step.job).contains_key(*name))) {
             return Err(Objection::ValueUnused(name.clone()));
         }
-        // A step further on can still get its values from a step in between.
-        let is_next = |step: &Member| {
-            let mut parents = step.after.iter().filter_map(|edge| flow.members.get(edge.step as usize));
-            parents.all(|parent| parent.job == marked || parent.has_succeeded()) && step.after.iter().all(|edge| edge.on != On::Failure)
-        };
-        for (step, number) in later().filter(|(step, _)| is_next(step)) {
+        // Earlier steps have not written their values either, so a default would be a guess.
+        let is_ahead =
+            flow.members.iter().any(|step| step.job == marked && step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)));
+        for (step, number) in later().filter(|(step, _)| !self.is_for_failure_of(flow, step, marked) && !self.is_needless(step.job)) {
             let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
             let has_source = |name: &String| {
                 given.iter().flatten().any(|it| it.contains_key(name)) || flow.members.iter().any(|it| it.values.contains_key(name))
             };
-            if let Some((name, _)) = self.declared(step.job).into_iter().find(|(name, default)| default.is_none() && !has_source(name)) {
+            if let Some((name, _)) =
+                self.declared(step.job).into_iter().find(|(name, default)| (default.is_none() || is_ahead) && !has_source(name))
+            {
                 return Err(Objection::ValueMissing(self.name(step), name));
             }
         }

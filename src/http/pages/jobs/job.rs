@@ -14,7 +14,7 @@ use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::OccurrenceQuery;
-use chrono_flow_model::{Event, Job, JobSpec, WorkerState};
+use chrono_flow_model::{Event, Job, JobSpec, Occurrence, Run, WorkerState};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{History, Period, Ties, as_yaml};
 use chrono_flow_ui::{self as ui, JobPage, Tab};
@@ -25,6 +25,8 @@ const RUNS_SHOWN: u32 = 20;
 const NEXT_RUNS_SHOWN: u32 = 5;
 /// The time for which the page shows a backfill after its end.
 const ENDED_BACKFILL_MS: i64 = 3_600_000;
+/// The list of occurrences goes through all parts. With more parts than this, each occurrence is found by its run.
+const PARTS_MAX: u32 = 100;
 const CHANGES_SHOWN: usize = 50;
 
 /// `GET /ui/jobs/{id}` and its tabs.
@@ -58,8 +60,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         }
     };
     let ((runs, history), mut last_runs) = futures::try_join!(runs, lookup::last_runs(context, std::slice::from_ref(job)))?;
-    let newest = OccurrenceQuery { job: Some(job.id), limit: RUNS_SHOWN as usize, ..OccurrenceQuery::default() };
-    let occurrences = if tab == Tab::Runs { context.engine.occurrences(newest).await?.occurrences } else { Vec::new() };
+    let occurrences = if tab == Tab::Runs { newest_occurrences(context, job, &runs).await? } else { Vec::new() };
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
     let workers = context.engine.workers();
     let mut backfills = context.engine.backfills(Some(job.id));
@@ -86,6 +87,19 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         Tab::Definition => ui::definition(&page, &as_yaml(&job.spec), &visit.clock),
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })
+}
+
+async fn newest_occurrences(context: &Context, job: &Job, runs: &[Run]) -> Result<Vec<Occurrence>, Problem> {
+    if runs.iter().all(|run| run.flow.as_ref().and_then(|place| place.parts) <= Some(PARTS_MAX)) {
+        let newest = OccurrenceQuery { job: Some(job.id), limit: RUNS_SHOWN as usize, ..OccurrenceQuery::default() };
+        return Ok(context.engine.occurrences(newest).await?.occurrences);
+    }
+    let mut found = Vec::new();
+    for run in runs {
+        found.extend(context.engine.occurrences_with(run.id).await?.into_iter().find(|it| it.job_id == job.id));
+    }
+    found.dedup_by_key(|it| it.run_id);
+    Ok(found)
 }
 
 fn ties(visit: &Visit<'_>, job: &Job) -> Ties {

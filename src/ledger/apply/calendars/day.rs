@@ -6,7 +6,7 @@ use chrono_flow_model::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_
 use chrono_flow_model::level::OCCURRENCES;
 
 use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
-use chrono_flow_model::{Job, UnixMs, Values, WhenClosed};
+use chrono_flow_model::{Job, JobSpec, SpecText, UnixMs, Values, WhenClosed};
 
 #[doc(hidden)]
 impl Ledger {
@@ -31,20 +31,23 @@ impl Ledger {
             let flow = self.group(place.id)?;
             // A manual flow can begin in the middle.
             let root = if self.is_of_due_time(place.id, flow) { flow.job() } else { self.root_of(flow.job()) };
-            self.jobs.get(&root).or_else(|| self.flows.rounds.get(&place.id)?.deleted_root.as_ref())
+            self.flows.rounds.get(&place.id).and_then(|round| round.first_root.as_ref()).or(self.jobs.get(&root))
         });
         of_flow.or_else(|| self.jobs.get(&self.root_of(run.job)))
     }
 
-    /// A job is being deleted. The steps of its flows keep their day.
-    pub(crate) fn keep_day(&mut self, root: &PackedJob) {
+    /// A job is being deleted, or gets this new text. The steps and parts of its flows keep their day.
+    pub(crate) fn keep_day(&mut self, root: &PackedJob, new: Option<&SpecText>) {
         let job = root.head().id;
-        if self.level() < OCCURRENCES || self.children_of(job).next().is_none() && self.flows_of(job).next().is_none() {
+        let may_have_flows = self.ties(job).is_some() || self.children_of(job).next().is_some() || self.flows.open_of(job).next().is_some();
+        let is_same_zone = |new: JobSpec| new.time_zone == root.unpack().spec.time_zone;
+        if self.level() < OCCURRENCES || !may_have_flows || new.is_some_and(|new| new.read().is_ok_and(is_same_zone)) {
             return;
         }
+        let Some(first) = self.jobs.get(&self.root_of(job)).cloned() else { return };
         let flows = self.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);
         for flow in Vec::from_iter(flows) {
-            self.flows.round_mut(flow).deleted_root = Some(root.clone());
+            self.flows.round_mut(flow).first_root.get_or_insert_with(|| first.clone());
         }
     }
 

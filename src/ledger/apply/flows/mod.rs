@@ -35,7 +35,7 @@ impl Ledger {
             FlowCommand::Values(runs) => turn.values.extend(runs.into_iter().map(|(run, epoch, values)| ((run, epoch), values))),
             FlowCommand::Resume { at, request, flow, from } => {
                 let action = RepairAction::Resume { from };
-                return self.repair(turn, Repair { at, request, flow, action, past: None, checked_at: None, is_overtaken: false });
+                return self.repair(turn, Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() });
             }
             FlowCommand::Succeeded { job, at } => self.note_success(turn, job, at),
             FlowCommand::Spread { at, runs } => runs.into_iter().for_each(|(run, window)| self.spread(turn, at, run, window)),

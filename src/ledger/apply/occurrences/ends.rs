@@ -258,8 +258,9 @@ impl<'a> FlowJudge<'a> {
                 // The targets of the root get no output of a step, and no name from another folder.
                 let step = self.flow.member(verdict.step as usize)?;
                 let name = self.ledger.jobs.get(&step.job).map_or(&*step.name, |job| job.head().name);
-                run.state = RunState::Failed;
-                run.error = Some(format!("later in its flow, {} {}", self.ledger.name_for(run.job_id, name), cause.words()));
+                run.state = if verdict.has_work_left() { RunState::Failed } else { RunState::Succeeded };
+                let place = if verdict.step > 0 { "later in its flow, " } else { "" };
+                run.error = Some(format!("{place}{} {}", self.ledger.name_for(run.job_id, name), cause.words()));
                 work.blame = Some(self.blame(verdict)?);
             }
         }

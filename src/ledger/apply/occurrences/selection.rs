@@ -53,10 +53,3 @@ impl RepairAction {
         }
     }
 }
-
-impl Member {
-    /// Whether the edges of a skipped step hold now, because its parent was repeated alone.
-    fn is_set_free(&self, flow: &Group) -> bool {
-        flow.stop.is_none() && flow.broken_edge(self).is_none()
-    }
-}

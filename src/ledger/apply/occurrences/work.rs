@@ -61,7 +61,7 @@ impl Work {
         let is_manual = !ledger.is_of_due_time(id, flow);
         let lacks_steps = ledger.parents_of(root).next().is_some() || flow.members.len() == 1 && ledger.children_of(root).next().is_some();
         let origin = match ledger.backfill_of(id) {
-            _ if flow.resumes > 0 => Origin::Repair { is_overtaken: round.is_overtaken },
+            _ if flow.resumes > 0 => Origin::Repair { is_overtaken: round.is_overtaken || round.overtaken_steps.contains(&member.job) },
             Some(backfill) => Origin::Backfill(backfill),
             None => Origin::Live,
         };
