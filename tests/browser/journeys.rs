@@ -36,7 +36,7 @@ fn the_first_job_is_created_on_the_empty_page_and_errors_are_shown_at_their_fiel
     browser.until("!document.querySelector('.typed mark')");
     browser.press("Save");
     browser.until("location.pathname === '/ui/jobs/1'");
-    browser.sees("Succeeded");
+    browser.sees("Done");
     assert_eq!(server.api().get("/jobs/1").expect(200)["time_zone"], "Europe/Berlin");
 }
 

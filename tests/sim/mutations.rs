@@ -156,12 +156,12 @@ caught! {
     j5_backfill_overlaps BackfillOverlaps by BackfillKeepsLimits | OneOpenRun within 6 in calendars;
     j5_skips_for_backfill SkipsForBackfill by LiveFiresWait within 6 in calendars;
     j6_covers_any_end CoversAnyEnd by TimeIsCovered within 6 in calendars;
-    k1_skipped_step_is_done SkippedStepIsDone by GreenMeansDone within 12 in promises;
-    k1_unstarted_try_counts UnstartedTryCounts by OneAnswer within 12 in promises;
-    k2_any_success_recovers AnySuccessRecovers by AlarmEndsWithCause within 12 in promises;
-    k2_snapshot_without_health SnapshotWithoutHealth by SameLedger | AlarmEndsWithCause within 12 in promises;
-    k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within 12 in promises;
-    k4_repairs_twice RepairsTwice by DoneOnce within 12 in promises;
-    k5_needs_any_day NeedsAnyDay by RightDay within 12 in promises;
+    k1_skipped_step_is_done SkippedStepIsDone by GreenMeansDone within 24 in promises;
+    k1_unstarted_try_counts UnstartedTryCounts by OneAnswer within 24 in promises;
+    k2_any_success_recovers AnySuccessRecovers by AlarmEndsWithCause within 24 in promises;
+    k2_snapshot_without_health SnapshotWithoutHealth by SameLedger within 24 in promises;
+    k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within (59 to 60) in promises;
+    k4_repairs_twice RepairsTwice by DoneOnce within 24 in promises;
+    k5_needs_any_day NeedsAnyDay by RightDay within 24 in promises;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

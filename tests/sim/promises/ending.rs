@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_engine::api::{ClusterApi, OccurrenceQuery, OccurrencesApi};
+use chrono_flow_engine::api::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{BackfillAction, JobId, JobSpec, RunState};
-use chrono_flow_test_support::promises::{Look, Ms, Shown, Story};
+use chrono_flow_model::{BackfillAction, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
+use chrono_flow_test_support::promises::{Ask, Call, Look, Ms, Shown, Story};
 use serde_json::json;
 use tokio::sync::oneshot;
 
@@ -19,7 +19,7 @@ use super::observer::Observer;
 const END_MS_MAX: u64 = 400_000;
 /// Some histories go on until a job counts as hanging.
 const LONG_EVERY: u64 = 59;
-const LONG_MS: u64 = 320_000;
+const LONG_MS: u64 = 350_000;
 
 impl Sim {
     pub(super) async fn end_story(&mut self) -> (Story, Coverage) {
@@ -28,7 +28,7 @@ impl Sim {
         self.await_leader().await;
         self.remove_wiped().await;
         if self.seed.is_multiple_of(LONG_EVERY) {
-            self.run_until(self.now_ms + LONG_MS).await;
+            self.let_jobs_hang().await;
         }
         self.let_work_end().await;
         self.store.lock().unwrap().is_instant = true;
@@ -43,6 +43,26 @@ impl Sim {
         let coverage = coverage(&observer);
         self.complete(&mut observer);
         (Story { looks: vec![before, after], targets: TARGETS.map(String::from).into(), ..observer.story }, coverage)
+    }
+
+    /// Open alarms get their reminders meanwhile.
+    async fn let_jobs_hang(&mut self) {
+        self.let_work_end().await;
+        self.await_leader().await;
+        for (overlap, fan_out) in [("skip", json!(null)), ("replace", json!(null)), ("queue_one", json!({"shards": 2}))] {
+            let spec = json!({
+                "name": overlap, "schedule": "*/10 * * * * *", "command": "900000 0 0", "timeout_s": LONG_MS / 1_000,
+                "overlap": overlap, "fan_out": fan_out, "notify": {"to": [TARGETS[0]], "on": ["missed"]},
+            });
+            self.change(self.leader().unwrap(), JobChange::Create(serde_json::from_value(spec).unwrap()));
+        }
+        // The next fire always replaces the retry.
+        let spec = json!({
+            "name": "retry", "schedule": "*/10 * * * * *", "command": "30 100 0", "overlap": "replace",
+            "retry": {"max_attempts": 2, "backoff_s": 60}, "notify": {"to": [TARGETS[0]], "on": ["failure"]},
+        });
+        self.change(self.leader().unwrap(), JobChange::Create(serde_json::from_value(spec).unwrap()));
+        self.run_until(self.now_ms + LONG_MS).await;
     }
 
     async fn await_leader(&mut self) {
@@ -109,11 +129,18 @@ impl Sim {
     fn complete(&self, Observer { story, requests, runs, .. }: &mut Observer) {
         story.calls.extend(requests.iter().filter_map(|request| request.lock().unwrap().call.take()));
         let history = &self.witness.history;
+        // A manual run that never began its flow is on record as one without later steps, and is repaired as such.
+        let store = self.store.lock().unwrap();
+        let unstarted =
+            store.kept.rows.values().filter(|(_, run)| run.trigger == Trigger::Manual && run.flow.is_none() && run.started_at.is_none());
+        for (_, Run { job_id, scheduled_at: UnixMs(due), .. }) in unstarted {
+            story.calls.push(Call { at: *due, ask: Ask::RunAlone, job: Some(job_id.0), times: *due..=*due });
+        }
         for (command, run) in story.commands.iter_mut().zip(runs) {
             let has_own_end = history.rows.get(run).is_some_and(|(_, row)| matches!(row.state, RunState::Succeeded | RunState::Failed));
             command.was_given_up = !has_own_end || history.lost.contains(run);
         }
-        for (_, row) in self.store.lock().unwrap().undone.iter().filter_map(|run| history.rows.get(run)) {
+        for (_, row) in store.undone.iter().filter_map(|run| history.rows.get(run)) {
             story.gaps.push(row.skipped_from.unwrap_or(row.scheduled_at).0..=row.scheduled_at.0);
         }
         story.gaps.extend(self.witness.earlier.last().map(|run| Ms::MIN..=run.instant().0));

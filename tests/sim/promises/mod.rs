@@ -26,8 +26,8 @@ pub use observer::Observer;
 /// Midnight comes after 20 s.
 const START_MS: u64 = calendars::START_MS + 15_000;
 const STORM_MS: u64 = 32_000;
-/// Other seeds have one controller, which takes a third of the time.
-const CLUSTER_EVERY: u64 = 3;
+/// Other seeds have one controller, which is much faster.
+const CLUSTER_EVERY: u64 = 7;
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
     use Trouble::*;
@@ -67,15 +67,21 @@ fn history(seed: u64) -> (Story, Coverage) {
     })
 }
 
-/// All that users know about the job and the due time of a finding.
+/// All that users know about the flow and the due time of a finding.
 fn evidence(story: &Story, finding: &Finding) -> String {
     let Finding { job, due, .. } = *finding;
     let mut lines = vec![format!("{finding:?}")];
-    lines.extend(story.jobs[&job].iter().map(|it| format!("Version at {}: {}", it.at, it.spec)));
-    lines.extend(story.calls.iter().filter(|it| it.times.contains(&due)).map(|it| format!("{it:?}")));
-    lines.extend(story.commands.iter().filter(|it| it.due == due).map(|it| format!("{it:?}")));
-    lines.extend(story.messages.iter().filter(|it| it.due == due || it.job == job).map(|it| format!("{it:?}")));
-    lines.extend(story.looks[0].occurrences.iter().filter(|it| it.due == due || it.job == job).map(|it| format!("{it:?}")));
+    let roots = story.roots();
+    let is_near = |other: i64| roots[&other] == roots[&job] || finding.promise == Promise::RightDay;
+    for (id, versions) in story.jobs.iter().filter(|(id, _)| is_near(**id)) {
+        lines.extend(versions.iter().map(|it| format!("Version of job {id} at {}: {}", it.at, it.spec)));
+    }
+    lines.extend(story.calls.iter().filter(|it| it.times.contains(&due) && it.job.is_none_or(is_near)).map(|it| format!("{it:?}")));
+    lines.extend(story.commands.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));
+    lines.extend(story.messages.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")));
+    lines.extend(
+        story.looks[0].occurrences.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")),
+    );
     lines.extend(story.looks.iter().map(|look| format!("Failures: {:?}", look.failures.get(&job))));
     lines.join("\n")
 }

@@ -118,7 +118,10 @@ impl Sim {
         if observer.story.calls.is_empty() && self.workers.iter().any(|worker| worker.is_leaving()) {
             observer.story.calls.push(Call { at: now.0, ask: Ask::Drain, job: None, times: Ms::MIN..=Ms::MAX });
         }
-        if ledger.has_begun() && std::mem::replace(&mut observer.applied, ledger.applied()) != ledger.applied() {
+        if ledger.has_begun() && observer.applied != ledger.applied() {
+            let ended = self.witness.history.rows.values().filter(|(index, _)| *index > observer.applied);
+            observer.story.ends.extend(ended.map(|(_, run)| ((run.job_id.0, run.scheduled_at.0), now.0)));
+            observer.applied = ledger.applied();
             observer.watch_jobs(now, ledger);
             observer.watch_messages(now, ledger);
         }

@@ -126,6 +126,11 @@ impl User<'_> {
         });
     }
 
+    /// Without a key, the ids of new runs would not follow from the seed.
+    fn with_key(&mut self) -> Requester {
+        Requester { key: Some(self.random.next().to_string()), ..me() }
+    }
+
     fn name(&mut self, is_in_folder: bool) -> String {
         self.sim.users.jobs_made += 1;
         format!("{}job {}", if is_in_folder { FOLDER } else { "" }, self.sim.users.jobs_made)
@@ -187,9 +192,9 @@ impl User<'_> {
         if !is_with_flow || self.sim.witness.ledger.job(job).is_some_and(|job| !job.spec.after.is_empty()) {
             self.means(Ask::RunAlone, due.0..=due.0 + 10_000);
         }
+        let me = self.with_key();
         self.send_for_time("POST /jobs/{id}/run", async move |engine| {
-            let started =
-                if is_with_flow { engine.trigger_flow(job, Values::new(), me()) } else { engine.trigger(job, Values::new(), me()) };
+            let started = if is_with_flow { engine.trigger_flow(job, Values::new(), me) } else { engine.trigger(job, Values::new(), me) };
             Ok(Some(started.await?.run.scheduled_at))
         });
     }
@@ -214,7 +219,8 @@ impl User<'_> {
                     self.means(Ask::Redo, from.0..=until.0);
                 }
                 let request = BackfillRequest { from, until, only, parallel_max: self.random.pick(&[1, 3]), dry_run: false };
-                self.send("POST /jobs/{id}/backfills", async move |engine| engine.start_backfill(job, request, me()).await);
+                let me = self.with_key();
+                self.send("POST /jobs/{id}/backfills", async move |engine| engine.start_backfill(job, request, me).await);
             }
             choice => {
                 let Backfill { id, job_id, .. } = any(&mut self.random, self.sim.witness.ledger.open_backfills())?.progress;
@@ -249,6 +255,7 @@ impl User<'_> {
         let wants_failure = self.random.chance(70);
         let rows = self.sim.witness.history.rows.values().map(|(_, run)| run);
         let Run { id, job_id, scheduled_at, .. } = *any(&mut self.random, rows.filter(|run| run.state.is_failure() || !wants_failure))?;
+        let me = self.with_key();
         let times = scheduled_at.0..=scheduled_at.0;
         self.job = Some(job_id);
         let (route, ask, request) = match self.random.below(12) {
@@ -265,13 +272,13 @@ impl User<'_> {
                     self.means(Ask::Redo, times);
                 }
                 self.send("POST /runs/{run}/resume", async move |engine| {
-                    engine.resume_flow(&engine.flow(id).await?.ok_or(EngineError::NoSuchRun)?, from, me()).await
+                    engine.resume_flow(&engine.flow(id).await?.ok_or(EngineError::NoSuchRun)?, from, me).await
                 });
                 return Some(());
             }
         };
         self.means(ask, times);
-        self.send(route, async move |engine| engine.repair(engine.plan_repair(id, request, &me()).await?, me()).await);
+        self.send(route, async move |engine| engine.repair(engine.plan_repair(id, request, &me).await?, me).await);
         Some(())
     }
 

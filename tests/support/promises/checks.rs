@@ -1,9 +1,10 @@
 //! Compares what users were shown and told with the truth.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use super::story::{Ask, Command, End, Look, Message, Ms, Shown, Story};
-use super::truth::{Proof, Truth, list};
+use super::truth::{AHEAD_MS, Proof, Truth, list};
 
 /// A job hangs if its occurrences give way for this long.
 const HANGS_MS: Ms = 300_000;
@@ -69,12 +70,18 @@ impl<'a> Checks<'a> {
         self.truth.is_done(job, due, proof) || self.truth.is_asked(&[Ask::RunAlone], job, due) && self.truth.has_succeeded(job, due, proof)
     }
 
+    fn may_announce(&self, job: i64, due: Ms, at: Ms) -> bool {
+        let is_green = |job| self.is_green(job, due, Proof::By(at));
+        is_green(job) || !self.truth.is_needed(job) && self.truth.flow(job).any(is_green)
+    }
+
     fn command(&mut self, command: &Command) {
         let truth = self.truth;
         let work @ (job, due) = (command.job, command.due);
         let root = truth.root(job);
         let has_run = self.shown_of(job).iter().any(|it| it.due == due && ["done", "failed", "incomplete"].contains(&&*it.result));
-        let is_selected_anew = job != root && self.shown_of(root).iter().any(|it| it.due == due && it.is_repaired);
+        // A repair may skip the step, or lack it after a deletion.
+        let is_selected_anew = job != root && self.shown.iter().any(|it| it.due == due && it.is_repaired && truth.root(it.job) == root);
         self.demand(has_run || is_selected_anew, OneAnswer, work, "a command ran, and no occurrence says so");
 
         for (parent, _) in truth.edges[&job].iter().filter(|(_, on)| *on == "success" && !truth.is_asked(&[Ask::RunAlone], job, due)) {
@@ -92,7 +99,9 @@ impl<'a> Checks<'a> {
 
         let time = command.moved_from.unwrap_or(due);
         let date = |zone| jiff::Timestamp::from_millisecond(time).and_then(|it| it.in_tz(zone)).ok().map(|it| it.date().to_string());
-        let zones = truth.specs(root).chain(truth.specs(job).filter(|_| truth.is_asked(&[Ask::RunAlone], job, due)));
+        // A manual run after a deleted job has no root, so another step gives the zone.
+        let is_orphan = truth.is_asked(&[Ask::RunAlone], job, due) && truth.flow(job).any(|it| truth.deleted_at(it).is_some());
+        let zones = truth.flow(job).filter(|it| *it == root || is_orphan).flat_map(|it| truth.specs(it));
         let knows_day = zones.map(|spec| date(spec["time_zone"].as_str().unwrap_or("UTC"))).any(|date| date == command.date);
         self.demand(knows_day, RightDay, work, "a command got the wrong date");
         self.needs(command, time);
@@ -126,16 +135,14 @@ impl<'a> Checks<'a> {
         truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due).any(|due| {
             truth.is_done(told.job, due, Proof::By(at))
                 || !truth.is_needed(told.job) && truth.is_done(truth.root(told.job), due, Proof::By(at))
-                || is_alone(told.due) && self.is_green(told.job, due, Proof::By(at))
+                || is_alone(told.due) && self.may_announce(told.job, due, at)
         })
     }
 
     fn message(&mut self, message: &Message, before: &[Message]) {
-        let truth = self.truth;
         let work @ (job, due) = (message.job, message.due);
         if ["recovery", "ping"].contains(&&*message.event) {
-            let is_green = |job| self.is_green(job, due, Proof::By(message.at));
-            let is_true = is_green(job) || !truth.is_needed(job) && truth.flow(job).any(is_green);
+            let is_true = self.may_announce(job, due, message.at);
             self.demand(is_true, GreenMeansDone, work, "a success was announced for work that was not done");
         }
         if message.event == "recovery" {
@@ -150,13 +157,13 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Each target must have had an open alarm at `since` or later. One about another job of the flow may name the cause.
-    fn demand_told(&mut self, work @ (job, due): (i64, Ms), event: &str, since: Ms, text: &'static str) {
+    /// Each target must have had an open alarm at some time in `span`. One about another job of the flow may name the cause.
+    fn demand_told(&mut self, work @ (job, _): (i64, Ms), event: &str, span: RangeInclusive<Ms>, text: &'static str) {
         let truth = self.truth;
         for target in truth.targets(job, event) {
             let has_heard = truth.flow(job).any(|about| {
                 let heard = truth.story.messages.iter().rev().filter(|it| it.job == about && it.target == *target);
-                heard.take_while(|it| it.event != "recovery" || it.at >= since.min(due)).any(is_problem)
+                heard.take_while(|it| it.event != "recovery" || it.at >= *span.start()).any(|it| is_problem(it) && it.at <= *span.end())
             });
             let root = truth.root(job);
             let root_waits = event == "missed" && truth.after_failures(root) > 1 && job != root;
@@ -191,11 +198,14 @@ impl<'a> Checks<'a> {
         self.demand(is_true, NotDoneIsTold, work, "it has an excuse that nobody gave");
         // A repair that never started replaces nothing, so only its root reports it.
         let is_of_unstarted_repair = shown.is_repaired && job != truth.root(job) && truth.tries(truth.root(job), due).is_empty();
-        let since = truth.tries(job, due).first().map_or(due - 4_000, |first| first.started);
+        let since = truth.tries(job, due).first().map_or(due - AHEAD_MS, |first| first.started);
+        // A backfill reports only at its end.
+        let ended = truth.flow(job).filter_map(|step| truth.story.ends.get(&(step, due))).max().filter(|_| !shown.is_repaired);
+        let until = ended.copied().unwrap_or(Ms::MAX);
         if is_failure(shown) && truth.after_failures(job) == 1 {
-            self.demand_told(work, "failure", since, "a failure was not told");
-        } else if shown.result == "missed" && !is_of_unstarted_repair {
-            self.demand_told(work, "missed", since, "missed work was not told");
+            self.demand_told(work, "failure", since..=until, "a failure was not told");
+        } else if shown.result == "missed" && !is_of_unstarted_repair && !truth.is_asked(&[Ask::RedoOnly], job, due) {
+            self.demand_told(work, "missed", since..=until, "missed work was not told");
         }
     }
 
@@ -208,11 +218,21 @@ impl<'a> Checks<'a> {
         let since_success = Vec::from_iter(shown.iter().take_while(|it| !may_end_trouble(it) && Some(it.due) > after_gaps));
         let failed = Vec::from_iter(since_success.iter().filter(|it| is_failure(it) && !it.is_manual));
         if let Some(oldest) = failed.last().filter(|_| failed.len() >= truth.after_failures(job)) {
-            self.demand_told((job, oldest.due), "failure", oldest.due, "failures in a row were not told");
+            self.demand_told((job, oldest.due), "failure", oldest.due - AHEAD_MS..=Ms::MAX, "failures in a row were not told");
         }
-        if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused").zip(self.look.failures.get(&job)) {
+        if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused" || it.is_repaired).zip(self.look.failures.get(&job)) {
             let is_well = newest.result == "done" && !newest.is_manual && Some(newest.due) > after_gaps;
-            let agrees = if is_well { *metric == 0 } else { *metric >= failed.len() as u64 };
+            // A repair that was requested before that success can fail after it. The next success ends its alarm.
+            let succeeded = truth.flow(job).filter_map(|step| truth.story.ends.get(&(step, newest.due))).max();
+            let is_racing = |due| {
+                truth
+                    .story
+                    .calls
+                    .iter()
+                    .any(|it| [Ask::Redo, Ask::RedoOnly].contains(&it.ask) && it.times == (due..=due) && Some(&it.at) < succeeded)
+            };
+            let racing = shown.iter().filter(|it| it.is_repaired && is_failure(it) && is_racing(it.due)).count();
+            let agrees = if is_well { *metric <= racing as u64 } else { *metric >= failed.len() as u64 };
             self.demand(agrees, OneAnswer, (job, newest.due), "the metric and the occurrences disagree");
         }
         let has_own_limit = truth.rules(truth.root(job), "long_running_after_s").any(|it| !it.is_null());
@@ -220,7 +240,7 @@ impl<'a> Checks<'a> {
             if let [newest, _, .., oldest] = row
                 && newest.due - oldest.due > HANGS_MS
             {
-                self.demand_told((job, newest.due), "missed", oldest.due, "a job that keeps giving way was not told");
+                self.demand_told((job, newest.due), "missed", oldest.due - AHEAD_MS..=Ms::MAX, "a job that keeps giving way was not told");
             }
         }
     }

@@ -21,6 +21,8 @@ pub struct Story {
     pub calls: Vec<Call>,
     pub commands: Vec<Command>,
     pub messages: Vec<Message>,
+    /// When the last run of a job for a due time was seen to end. If that is given, its message must have arrived by then.
+    pub ends: BTreeMap<(i64, Ms), Ms>,
     /// Taken after all work has ended and all messages have arrived: by several ways, or before and after a restart.
     pub looks: Vec<Look>,
     /// The due times whose records an operator has given up, as by a restore. For these, only a false success is a finding.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::story::{Ask, Command, End, Ms, Story};
 
 /// Runs are planned ahead, so a new step joins only the flows that are due this much later.
-const AHEAD_MS: Ms = 4_000;
+pub const AHEAD_MS: Ms = 4_000;
 
 pub struct Truth<'a> {
     pub story: &'a Story,
