@@ -61,7 +61,8 @@ impl Command {
                 | OccurrenceCommand::Await { .. }
                 | OccurrenceCommand::Recall { .. }
                 | OccurrenceCommand::Remind { .. }
-                | OccurrenceCommand::Overdue { .. },
+                | OccurrenceCommand::Overdue { .. }
+                | OccurrenceCommand::NewestDone(_),
             ) => OCCURRENCES,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
             Command::Tell(

@@ -299,7 +299,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
     let job = JobId(2);
     let run = ledger.open_runs_of(job).next().unwrap().id;
     let verdict = Verdict::new(OccurrenceResult::Failed, Cause::TimedOut);
-    let undone = Undone { times: Times::one(at), verdict, run, is_partial: false, repaired: None };
+    let undone = Undone { times: Times::one(at), verdict, run, is_partial: false };
     let values = BTreeMap::from([("A".to_owned(), "b".to_owned())]);
     let repair = |ago: i64, action| {
         let flow = RunId::at(at - ago, 7);
@@ -323,6 +323,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         repair(3, RepairAction::RepeatOnly(job)),
         repair(4, RepairAction::Resume { from: Some(job) }),
         OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { due: Some(at), verdict: Some(verdict) })]),
+        OccurrenceCommand::NewestDone(vec![(job, Some(at))]),
         OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
         OccurrenceCommand::Remind { at, jobs: vec![job] },
         OccurrenceCommand::Overdue { at, steps: vec![(run, 1)] },

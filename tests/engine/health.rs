@@ -5,7 +5,7 @@ use chrono_flow_model::{Cause, JobHealth, OccurrenceResult, RunId, Times, Undone
 const FAILED: Verdict = Verdict::new(OccurrenceResult::Failed, Cause::Failed);
 
 fn failure(day: i64) -> Undone {
-    Undone { times: Times::one(UnixMs(day)), verdict: FAILED, run: RunId::at(UnixMs(day), 0), is_partial: false, repaired: None }
+    Undone { times: Times::one(UnixMs(day)), verdict: FAILED, run: RunId::at(UnixMs(day), 0), is_partial: false }
 }
 
 #[test]
@@ -44,10 +44,27 @@ fn a_full_list_loses_no_count_and_ends_no_trouble() {
 #[test]
 fn times_that_were_missed_together_are_subtracted_once_each() {
     let mut health = JobHealth::default();
-    let times = Times { first: UnixMs(1), last: UnixMs(3), count: 3 };
+    let times = Times { first: UnixMs(1), last: UnixMs(4), count: 4 };
     health.fail(Undone { times, verdict: Verdict::new(OccurrenceResult::Missed, Cause::Late), ..failure(3) });
-    [1, 1].into_iter().for_each(|day| health.succeed(UnixMs(day), false));
-    assert_eq!(health.missed(), Some(UnixMs(3)));
-    health.succeed(UnixMs(3), false);
+    [2, 1, 1, 2].into_iter().for_each(|day| health.succeed(UnixMs(day), false));
+    assert_eq!(health.missed(), Some(UnixMs(4)));
+    health.succeed(UnixMs(4), false);
     assert_eq!((health.newest(), Vec::from_iter(health.left())), (None, vec![Times { count: 1, ..times }]));
+}
+
+#[test]
+fn the_history_corrects_a_trouble_from_level_6() {
+    let mut stored = JobHealth::default();
+    [1, 2].into_iter().for_each(|day| stored.fail(failure(day)));
+    // The failure of day 1 has ended last.
+    let mut health = stored.clone().with_later(&JobHealth::inherited(failure(1), 5));
+    assert_eq!((health.failures(), health.left().count()), (5, 2));
+    health.succeed(UnixMs(1), false);
+    assert_eq!(health.newest(), Some(&failure(2)));
+
+    let verdict = Verdict::new(OccurrenceResult::Missed, Cause::Late);
+    let guess = Undone { times: Times { count: 0, ..Times::one(UnixMs(9)) }, verdict, ..failure(9) };
+    assert_eq!(stored.clone().with_later(&JobHealth::inherited(guess, 0)), stored);
+    assert_eq!(JobHealth::done_at(UnixMs(2)).with_later(&stored).newest(), None, "a backfill has done it");
+    assert_eq!(stored.with_later(&JobHealth::inherited(failure(3), 1)).failures(), 3);
 }

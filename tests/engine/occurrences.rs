@@ -1,6 +1,6 @@
 //! The health of jobs over minutes: work that hangs, late successes, and the rise to level 7. Level 6 shows what each rule prevents.
 
-use chrono_flow_ledger::{Closing, Command, Ledger};
+use chrono_flow_ledger::{Closing, Command, Ledger, OccurrenceCommand};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Edge, Event, FanOut, JobId, JobSpec, Need, Notify, On, OnWorkerLost, Outcome, Overlap, Reason, RunState};
 
@@ -210,4 +210,50 @@ fn older_failures_that_end_together_after_a_success_open_no_alarm() {
     world.edit(id, |spec| spec.is_enabled = false);
     assert_eq!(told(&world), ["failure a", "failure a"]);
     assert_eq!(world.ledger.health(), Ledger::default().health());
+}
+
+/// Returns the reminders that are due.
+fn remind(world: &mut World) -> Vec<String> {
+    let known = told(world).len();
+    let jobs = world.ledger.reminders(world.now).collect();
+    world.apply(vec![Command::Occurrence(OccurrenceCommand::Remind { at: world.now, jobs })]);
+    told(world).split_off(known)
+}
+
+#[test]
+fn a_target_is_reminded_once_whichever_jobs_of_a_flow_ask_for_it() {
+    for (reminding, expected) in [("a", "failure a"), ("b", "failure b"), ("c", "missed c"), ("abc", "failure b")] {
+        let mut world = world(7);
+        for (mut spec, habit) in [(minutely("a", Overlap::Allow), GOOD), (step("b", "a"), BAD), (step("c", "b"), GOOD)] {
+            spec.notify.remind_after_s = reminding.contains(&*spec.name).then_some(10);
+            world.create(spec, habit);
+        }
+        world.run_to(DAY + 80_000);
+        assert_eq!(remind(&mut world), [expected]);
+    }
+}
+
+#[test]
+fn a_flow_that_has_failed_and_is_open_at_the_rise_puts_its_root_in_trouble() {
+    let mut world = world(6);
+    let root = world.create(minutely("a", Overlap::Allow), GOOD);
+    world.create(step("b", "a"), BAD);
+    world.create(step("c", "a"), Habit { lasts_ms: 20_000, ..GOOD });
+    world.run_to(DAY + 70_000);
+    world.apply(vec![Command::Raise { level: 7 }]);
+    world.run_to(DAY + 90_000);
+    assert_eq!(world.ledger.health().failures(root), 1);
+    assert_eq!(told(&world), ["failure b"]);
+}
+
+#[test]
+fn a_run_that_hung_after_a_failure_is_no_recovery_after_the_rise() {
+    let mut world = world(6);
+    let id = world.create(minutely("a", Overlap::Skip), BAD);
+    world.run_to(DAY + 70_000);
+    world.habits.insert(id, Habit { lasts_ms: 450_000, ..GOOD });
+    world.run_to(DAY + 560_000);
+    world.apply(vec![Command::Raise { level: 7 }]);
+    world.run_to(DAY + 580_000);
+    assert_eq!(told(&world), ["failure a", "missed a"]);
 }

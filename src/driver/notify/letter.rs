@@ -16,8 +16,6 @@ use super::work::Work;
 /// The kind of a test message.
 pub(super) const TEST: &str = "test";
 
-const CUT_OFF: &str = "It gets no more runs, because a job before it in another folder was paused or deleted.";
-
 /// A notification in readable form. Webhooks get it as JSON.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Letter {
@@ -53,9 +51,6 @@ pub struct Letter {
     pub runs: Vec<Run>,
     /// The occurrences of those runs. Empty for a message from below level 7.
     pub occurrences: Vec<Work>,
-    /// It opens no alarm, so no recovery follows.
-    #[serde(skip)]
-    pub is_notice: bool,
 }
 
 /// Additional data for the texts.
@@ -73,7 +68,8 @@ impl Letter {
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            self.text.extend(advice_on_flow(ledger, run));
+            let is_real = self.occurrences.iter().all(|work| work.without_run().is_none());
+            self.text.extend(advice_on_flow(ledger, run).filter(|_| is_real));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         match kind {
@@ -85,6 +81,11 @@ impl Letter {
             _ => {}
         }
         self
+    }
+
+    /// Whether this run opens no alarm, so that no recovery follows.
+    pub(super) fn is_notice(&self, run: &Run) -> bool {
+        self.occurrences.iter().any(|work| work.job_name == run.job_name && work.due_at == run.scheduled_at && work.is_notice())
     }
 
     /// The title and the text for one run of this letter.
@@ -103,8 +104,13 @@ fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
         Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
-        None => (run.state.is_failure() && ledger.level() >= OCCURRENCES)
-            .then(|| format!(" To run it again for the same time: chrono-flow run repeat {}", run.id)),
+        None if ledger.level() < OCCURRENCES => None,
+        None if run.state.is_failure() => Some(format!(" To run it again for the same time: chrono-flow run repeat {}", run.id)),
+        None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
+        None => Some(match run.skipped_from {
+            Some(first) => format!(" To run these times: chrono-flow job backfill {} --from {first}", run.job_id),
+            None => format!(" To run it for that time: chrono-flow run repeat {}", run.id),
+        }),
     }
 }
 
@@ -125,7 +131,6 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
         count: 0,
         runs: Vec::new(),
         occurrences: Vec::new(),
-        is_notice: false,
     };
     let link = |path: String| background.public_url.map(|url| format!("{}{path}", url.trim_end_matches('/')));
     match &message.about {
@@ -182,17 +187,12 @@ pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) 
     for (run, detail) in letter.runs.iter_mut().zip(&details) {
         let work = detail.map(|detail| Work::of(ledger, run, detail));
         *run = detail.map_or(run.clone(), |detail| detail.complete(run.clone()));
-        lines.push(match &work {
-            Some(Work { remark: Some(Remark::CutOff), .. }) => format!("{}: {CUT_OFF}", run.job_name),
-            work => format!("{}: {}{}", run.job_name, ending::sentence(run), work.as_ref().map_or("", |work| &work.facts)),
-        });
+        lines.push(format!("{}: {}", run.job_name, work.iter().fold(ending::sentence(run), |text, work| work.text(text))));
         letter.occurrences.extend(work);
     }
     if let (1, [run], [work], [(_, failures)]) = (*count, &letter.runs[..], &letter.occurrences[..], &runs[..]) {
         letter.title = title_of_work(*event, run, work).unwrap_or(letter.title);
-        let text = if work.remark == Some(Remark::CutOff) { CUT_OFF.to_owned() } else { about_one(*event, run, *failures) + &work.facts };
-        letter.text = without_terminal_codes(&text);
-        letter.is_notice = details.iter().flatten().any(|detail| detail.is_notice());
+        letter.text = without_terminal_codes(&work.text(about_one(*event, run, *failures)));
     } else if *count > 1 {
         letter.text = without_terminal_codes(&listed(lines, *count));
     }
@@ -231,7 +231,6 @@ pub fn test(id: Uuid, at: UnixMs, target: &str, public_url: Option<&str>) -> Let
         count: 0,
         runs: Vec::new(),
         occurrences: Vec::new(),
-        is_notice: false,
     }
 }
 

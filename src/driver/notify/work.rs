@@ -26,7 +26,9 @@ pub struct Work {
     pub(super) remark: Option<Remark>,
     /// The day and the parameters, as sentences. Each begins with a blank.
     #[serde(skip)]
-    pub(super) facts: String,
+    facts: String,
+    #[serde(skip)]
+    reminder: String,
 }
 
 impl Work {
@@ -66,13 +68,39 @@ impl Work {
             not_done,
             remark: detail.remark.clone(),
             facts,
+            reminder: reminder(detail, clock).unwrap_or_default(),
         }
+    }
+
+    /// The text for a message that is about no real run.
+    pub(super) fn without_run(&self) -> Option<&'static str> {
+        match self.remark.as_ref()? {
+            Remark::CutOff => Some("A job before it in another folder was paused or deleted. It gets no runs while that lasts."),
+            Remark::Inherited => Some("This began before an upgrade or a restore, and the job has not recovered."),
+            Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } => None,
+        }
+    }
+
+    /// Completes the text about the run.
+    pub(super) fn text(&self, of_run: String) -> String {
+        self.without_run().map_or(of_run + &self.facts, str::to_owned) + &self.reminder
+    }
+
+    pub(super) fn is_notice(&self) -> bool {
+        self.remark.as_ref().is_some_and(Remark::is_notice)
     }
 
     /// The description, as a last paragraph.
     pub(super) fn paragraph(&self) -> Option<String> {
         Some(format!("\n\n{}", cut(self.description.as_ref()?, DESCRIPTION_CHARS_MAX)))
     }
+}
+
+fn reminder(detail: &Detail, clock: LocalClock) -> Option<String> {
+    let since = clock.date_and_time(detail.alarm_since?);
+    let is_open = detail.verdict.result == OccurrenceResult::Open;
+    let doubt = if is_open { " That run may have ended since. The alarm ends when work is done in time." } else { "" };
+    Some(format!(" This is a reminder. The alarm has been open since {since}.{doubt}"))
 }
 
 fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalClock) -> String {
@@ -83,13 +111,12 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
     let named = Vec::from_iter(not_done.iter().map(name)).join(", ");
     match remark {
         Some(Remark::Left(left)) if !left.is_empty() => format!(" Still not done: {named}."),
-        Some(Remark::Reminder { since }) => format!(" This is a reminder. The alarm began at {}.", clock.date_and_time(*since)),
         Some(Remark::Overtaken) => " A later time is done, so no recovery will follow.".into(),
         Some(Remark::Backfill { count, times }) => {
             let more = if *count > times.len() as u64 { ", and more" } else { "" };
             format!(" The backfill has ended. Not done: {named}{more}.")
         }
-        Some(Remark::Left(_) | Remark::CutOff) | None => String::new(),
+        Some(Remark::Left(_) | Remark::CutOff | Remark::Inherited) | None => String::new(),
     }
 }
 

@@ -164,6 +164,11 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
             REPEAT_ALL,
         )
         .about(vec![step]),
+        Objection::MessageGone(target) => FlowError::new(
+            "values_gone",
+            format!("the target `{target}` starts this job, and the variables of its message are not kept"),
+            "To run it without a message: chrono-flow run again RUN",
+        ),
         Objection::ValueMissing(step, name) => {
             let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
             FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])

@@ -26,6 +26,14 @@ enum Phase {
 }
 
 impl Waited {
+    /// A clock that was ahead must not make a limit longer.
+    pub fn follow_clock(&mut self, now: UnixMs) {
+        self.excused_until = self.excused_until.map(|until| until.min(now + 1));
+        if let Phase::Free(since) = &mut self.phase {
+            *since = now.min(*since);
+        }
+    }
+
     /// The run waits for more than a worker.
     pub fn block(&mut self) {
         self.phase = Phase::Blocked;

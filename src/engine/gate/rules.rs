@@ -104,6 +104,7 @@ impl<'a> Pass<'a> {
     }
 
     pub fn rule(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
+        waited.follow_clock(self.now);
         match self.check(run, waited) {
             Break(objection) => objection,
             Continue((demand, supply)) if self.ledger.fan_out_of(run).is_some() => self.spread(run, &demand.spec, supply),

@@ -82,6 +82,11 @@ impl Facts {
         later.max_by_key(|run| (run.finished_at.unwrap_or(UnixMs::MAX), run.attempt))
     }
 
+    /// The run that leads to the occurrence. A backfill takes its time out of those that were skipped together.
+    pub fn single_run(&self) -> Option<&Run> {
+        self.run().filter(|run| run.skipped_count.is_none()).or(self.backfilled()).or(self.run())
+    }
+
     /// The past time in which the job did not run. Only the engine knows whether a backfill would fill it.
     pub fn gap(&self) -> Option<BackfillOffer> {
         let (from, last) = match self.run() {
@@ -115,7 +120,11 @@ pub fn explain_days(facts: &Facts, explanation: &mut Explanation) {
 }
 
 fn explain_backfill(explanation: &mut Explanation, run: &Run) {
-    let deed = if run.started_at.is_some() { "started it later" } else { "has a run for this time" };
+    let deed = match run.started_at {
+        None => "has a run for this time",
+        start if explanation.run.as_ref().is_some_and(|repair| repair.started_at > start) => "had started it before that",
+        _ => "started it later",
+    };
     explanation.answer += &format!(" A backfill {deed}. {}", ending::sentence(run));
     let start = run.started_at.map_or(String::new(), |at| format!(", started at {at}"));
     explanation.evidence.push(format!("The run of the backfill: {}{start}.", run.id));

@@ -15,9 +15,10 @@ pub fn is_worth_resuming(flow: &Flow, occurrences: &[Occurrence]) -> bool {
 pub fn explain_occurrence(facts: &Facts, explanation: &mut Explanation) {
     let own = facts.occurrence();
     explanation.occurrence = own.cloned();
-    let Some(run) = facts.run() else { return };
+    let Some(run) = facts.single_run() else { return };
     let of_run = Verdict::of_run(run);
-    if let Some(own) = own.filter(|own| own.result != of_run.result) {
+    let mut told = facts.run().into_iter().chain(facts.backfilled());
+    if let Some(own) = own.filter(|own| told.any(|run| Verdict::of_run(run).result != own.result)) {
         explanation.answer += &format!(" The result for this time is `{}`. {}", own.result.name(), own.text);
     }
     advise(facts, explanation, run, own.map_or(of_run, Occurrence::verdict));
@@ -34,6 +35,9 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
         let culprit = facts.occurrences.first().and_then(|root| root.step.as_ref()?.job_name.as_deref());
         let from = culprit.map_or(String::new(), |name| format!(" --from {}", operand(name)));
         explanation.advice.push(format!("To run it for this time: `chrono-flow run repeat {}{from}`.", run.id));
+    }
+    if let Some(pause) = facts.paused_by.as_ref().filter(|_| can_repair && facts.occurrences.len() > 1) {
+        explanation.advice.push(format!("The folder `{}` is paused. End that first, or a repair skips the steps in it.", pause.folder));
     }
     if can_repair && verdict.result == OccurrenceResult::Failed && verdict.step == 0 {
         explanation.advice.push(format!("If somebody did the work by hand: `chrono-flow run mark-done {} --reason TEXT`.", run.id));

@@ -10,6 +10,7 @@ use imbl::OrdSet;
 use crate::command::{Effect, Forgive, Reply};
 use crate::packed::{Head, PackedJob};
 use crate::state::{Forgiven, Ledger, OpenRun, RequestResult, Waiting};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
 
@@ -47,6 +48,9 @@ impl Ledger {
         self.forgiven = Some(Forgiven { round: round.saturating_add(1), index: turn.index, from, early });
         if !mutation::is(Mutation::ForgivesOnlyTimers) {
             self.take_back_early_runs(turn, at, from);
+        }
+        if self.level() >= OCCURRENCES {
+            self.flows.begin_waits_by(from);
         }
         // A success by the wrong clock would meet `needs` until that time.
         self.flows.successes = self.flows.successes.iter().map(|(job, end)| (*job, at.min(*end))).collect();

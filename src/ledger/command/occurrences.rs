@@ -30,6 +30,8 @@ pub enum OccurrenceCommand {
         at: UnixMs,
         steps: Vec<(RunId, u32)>,
     },
+    /// For jobs whose repairs have failed: the newest time that is done in the history.
+    NewestDone(Vec<(JobId, Option<UnixMs>)>),
 }
 
 /// Opens a flow that has ended for another round (PROTOCOL K4).

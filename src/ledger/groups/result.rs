@@ -27,7 +27,7 @@ impl Member {
         Some(self.last.filter(|last| last.verdict().result.has_run()).unwrap_or(end))
     }
 
-    fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> Verdict {
         self.counted().map_or(Verdict::OPEN, |end| end.verdict())
     }
 }

@@ -194,6 +194,15 @@ impl Member {
 }
 
 impl FlowState {
+    /// A wait that began by a clock that was ahead would not reach `wait_max_s` until then.
+    pub fn begin_waits_by(&mut self, latest: UnixMs) {
+        self.waited_since = self.waited_since.iter().map(|(run, since)| (*run, latest.min(*since))).collect();
+        for (run, mut seat) in self.seats.clone().into_iter().filter(|(_, seat)| seat.membership.released_at > latest) {
+            Arc::make_mut(&mut seat).membership.released_at = latest;
+            self.seats.insert(run, seat);
+        }
+    }
+
     /// A group that must exist.
     pub fn group(&self, id: GroupId) -> Result<&Arc<Group>, Broken> {
         self.groups.get(&id).ok_or(Broken("a flow or a fan-out is missing"))

@@ -14,17 +14,48 @@ pub(crate) struct Alarm {
     pub since: UnixMs,
     /// The time of the last message.
     pub told_at: UnixMs,
-    /// The newest problem, for a reminder.
-    pub event: Event,
-    pub report: Report,
-    /// The due time of the newest work that was late, too long or overdue.
-    pub slow: Option<UnixMs>,
+    /// The due time of the last problem.
+    pub due: UnixMs,
+    /// The newest work that is not done.
+    pub undone: Option<(Event, Report)>,
+    /// The newest work that was late, too long or overdue.
+    pub slow: Option<(Event, Report)>,
+}
+
+/// Whether an event is about time, and not about a result.
+pub(crate) fn is_slow(event: Event) -> bool {
+    matches!(event, Event::Late | Event::LongRunning | Event::Overdue)
+}
+
+impl Alarm {
+    pub fn new(at: UnixMs) -> Alarm {
+        Alarm { heard: BTreeSet::new(), since: at, told_at: at, due: at, undone: None, slow: None }
+    }
+
+    pub fn add(&mut self, event: Event, report: &Report) {
+        self.due = report.run.scheduled_at;
+        let newest = if is_slow(event) { &mut self.slow } else { &mut self.undone };
+        // A partial run can be repaired while the alarm stays.
+        let rank = |report: &Report| (!report.is_partial, report.run.scheduled_at);
+        if newest.as_ref().is_none_or(|(_, known)| rank(known) <= rank(report)) {
+            *newest = Some((event, report.clone()));
+        }
+    }
+
+    /// Ends the other problems.
+    pub fn retain(&mut self, stays: impl Fn(&Event) -> bool) {
+        self.heard.retain(|(event, _)| stays(event));
+        self.undone.take_if(|(event, _)| !stays(event));
+        self.slow.take_if(|(event, _)| !stays(event));
+    }
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub run: Arc<Run>,
     pub detail: Detail,
+    /// It ran without the other steps of its flow.
+    pub is_partial: bool,
 }
 
 /// The facts about a run in a message that the frozen format of messages lacks.
@@ -36,34 +67,34 @@ pub struct Detail {
     pub backfill: Option<RunId>,
     pub moved_from: Option<UnixMs>,
     pub remark: Option<Remark>,
+    /// In a reminder: the start of the alarm.
+    pub alarm_since: Option<UnixMs>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Remark {
     /// In a recovery: the times that are still not done.
     Left(Vec<Times>),
-    Reminder {
-        since: UnixMs,
-    },
+    /// The alarm is from below level 7, or from a lost ledger, so its run is not known.
+    Inherited,
     /// A later occurrence is done.
     Overtaken,
     /// A backfill has left this many times undone. It names the first ones.
-    Backfill {
-        count: u64,
-        times: Vec<UnixMs>,
-    },
+    Backfill { count: u64, times: Vec<UnixMs> },
     /// The step gets no more runs, because a job of another folder was paused or deleted.
     CutOff,
 }
 
-impl Detail {
-    pub(crate) fn of(verdict: Verdict) -> Detail {
-        Detail { verdict, parameters: Values::new(), flow: None, backfill: None, moved_from: None, remark: None }
-    }
-
+impl Remark {
     /// Whether the message opens no alarm, so that no recovery follows.
     pub fn is_notice(&self) -> bool {
-        matches!(self.remark, Some(Remark::Overtaken | Remark::Backfill { .. }))
+        matches!(self, Remark::Overtaken | Remark::Backfill { .. })
+    }
+}
+
+impl Detail {
+    pub(crate) fn of(verdict: Verdict) -> Detail {
+        Detail { verdict, parameters: Values::new(), flow: None, backfill: None, moved_from: None, remark: None, alarm_since: None }
     }
 
     /// The run of a message with all its fields.

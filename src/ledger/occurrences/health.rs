@@ -15,6 +15,9 @@ pub struct Healths {
     /// The newest due time that is done, as long as an older occurrence of the job can still fail.
     #[serde(deserialize_with = "read_map")]
     ahead: OrdMap<JobId, UnixMs>,
+    /// Repairs of these jobs have failed. The history may have a later success that their requests did not see.
+    #[serde(deserialize_with = "read_map")]
+    doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.
     pub(crate) is_recalling: bool,
     /// Those troubles may have been told by a lost ledger.
@@ -47,6 +50,26 @@ impl Healths {
         Arc::make_mut(self.jobs.entry(job).or_default()).fail(undone);
     }
 
+    pub fn doubted(&self) -> impl Iterator<Item = JobId> {
+        self.doubted.keys().copied()
+    }
+
+    pub(crate) fn doubt(&mut self, job: JobId) {
+        self.doubted.insert(job, ());
+    }
+
+    /// Ends a doubt with the newest time that is done. An alarm that was told stays until the next success.
+    pub(crate) fn settle(&mut self, job: JobId, done: Option<UnixMs>) {
+        self.doubted.remove(&job);
+        if let Some((done, health)) = done.zip(self.jobs.get_mut(&job).map(Arc::make_mut)) {
+            // A repeat of that time may have failed since the history was read.
+            health.overtake(done - 1);
+            if health.newest().is_none() {
+                self.jobs.remove(&job);
+            }
+        }
+    }
+
     /// Returns the trouble that this success has ended.
     pub(crate) fn succeed(&mut self, job: JobId, due: UnixMs, is_partial: bool) -> Option<Arc<JobHealth>> {
         // Looks first, because a write copies a part of the map.
@@ -75,14 +98,15 @@ impl Healths {
         self.is_recalling || oldest_open.is_some_and(|open| open < done)
     }
 
-    /// Takes over a trouble from the past, unless the ledger knows better. Returns whether it did.
+    /// Takes over a trouble from the past, unless a later success has ended it. Returns whether it is new to the ledger.
     pub(crate) fn inherit(&mut self, job: JobId, health: JobHealth) -> bool {
-        let is_current = health.newest().is_some_and(|newest| self.ahead.get(&job).is_none_or(|done| *done < newest.times.last));
-        let is_new = is_current && self.of(job).is_none();
-        if is_new {
-            self.jobs.insert(job, Arc::new(health));
+        if health.newest().is_some_and(|newest| self.ahead.get(&job).is_some_and(|done| *done >= newest.times.last)) {
+            return false;
         }
-        is_new
+        let own = self.jobs.remove(&job);
+        let health = own.iter().fold(health, |past, own| past.with_later(own));
+        self.jobs.extend(health.newest().is_some().then(|| (job, Arc::new(health))));
+        own.is_none()
     }
 
     pub(crate) fn forget(&mut self, job: JobId) {

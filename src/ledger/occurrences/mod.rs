@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::messages::read_map;
 use chrono_flow_model::{JobId, Run, RunId, UnixMs};
 
-pub(crate) use alarm::{Alarm, Report};
+pub(crate) use alarm::{Alarm, Report, is_slow};
 pub use alarm::{Detail, Remark};
 pub use health::Healths;
 pub use needed::{Awaited, Needed};

@@ -1,15 +1,19 @@
 //! The health of a job in trouble. It follows from the job's occurrences in the order of their due times (PROTOCOL K2). Pure.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::testing::mutation::{self, Mutation};
-use crate::{RunId, UnixMs};
+use crate::{Cause, RunId, UnixMs};
 
 use super::occurrence::Occurrence;
 use crate::runs::verdict::{Concern, Verdict};
 
 /// A job keeps this many undone occurrences. Older ones are only counted.
 const KEPT_MAX: usize = 16;
+/// More than a backfill runs at once. A repair that is older than so many others is not subtracted.
+const REPAIRED_MAX: usize = 128;
 
 /// Due times in a row. A format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -37,8 +41,6 @@ pub struct Undone {
     pub run: RunId,
     /// See [`Occurrence::is_partial`].
     pub is_partial: bool,
-    /// The last of its times that a backfill has done. So no time is subtracted twice.
-    pub repaired: Option<UnixMs>,
 }
 
 /// A format.
@@ -48,6 +50,8 @@ pub struct JobHealth {
     undone: Vec<Undone>,
     /// The newest due time that was done since the trouble began.
     done: Option<UnixMs>,
+    /// The repaired times among those that were missed together. So no time is subtracted twice.
+    repaired: BTreeSet<UnixMs>,
     /// The undone times before those in `undone`. Repairs of them are not subtracted.
     earlier: Option<Times>,
     /// The failures in a row before those in `undone`.
@@ -60,6 +64,29 @@ impl JobHealth {
         JobHealth { undone: vec![newest], earlier_failures: failures.saturating_sub(1), ..JobHealth::default() }
     }
 
+    /// No trouble, after a success for this time.
+    pub fn done_at(due: UnixMs) -> JobHealth {
+        JobHealth { done: Some(due), ..JobHealth::default() }
+    }
+
+    /// Adds what the ledger knows to a health from the history. Up to its newest time, the history knows better.
+    pub fn with_later(mut self, of_ledger: &JobHealth) -> JobHealth {
+        let Some(known) = self.newest().map(|it| it.times.last) else {
+            let mut own = of_ledger.clone();
+            self.done.into_iter().for_each(|done| own.succeed(done, false));
+            return own;
+        };
+        // The ledger of level 6 did not keep the time that was missed.
+        let is_guess = |it: &Undone| it.times.count == 0 && it.verdict.cause == Some(Cause::Late);
+        of_ledger.undone.iter().filter(|it| it.times.last > known && !is_guess(it)).for_each(|it| self.fail(*it));
+        if let Some(done) = of_ledger.done {
+            self.succeed(done, false);
+        }
+        // The history may be shorter than the trouble.
+        self.earlier_failures = self.earlier_failures.saturating_add(of_ledger.failures().saturating_sub(self.failures()));
+        if self.newest().is_some() { self } else { of_ledger.clone() }
+    }
+
     /// The health after these occurrences, the oldest first.
     pub fn after<'a>(occurrences: impl IntoIterator<Item = &'a Occurrence>) -> JobHealth {
         let mut health = JobHealth::default();
@@ -68,7 +95,7 @@ impl JobHealth {
             match it.verdict().concern() {
                 Concern::Success => health.succeed(it.due_at, it.is_partial),
                 Concern::Failure | Concern::Missed => {
-                    health.fail(Undone { times, verdict: it.verdict(), run: it.run_id, is_partial: it.is_partial, repaired: None });
+                    health.fail(Undone { times, verdict: it.verdict(), run: it.run_id, is_partial: it.is_partial });
                 }
                 Concern::GaveWay | Concern::Nothing => {}
             }
@@ -150,14 +177,27 @@ impl JobHealth {
             self.undone.retain(|it| !it.is_partial || it.times.last > due);
             return;
         }
+        self.overtake(if mutation::is(Mutation::AnySuccessRecovers) { UnixMs::MAX } else { due });
+        self.undone.retain(|it| (it.times.first, it.times.last) != (due, due));
+        self.subtract(due);
+    }
+
+    /// The times up to this one no longer keep the job in trouble.
+    pub fn overtake(&mut self, due: UnixMs) {
         if self.undone.first().is_some_and(|oldest| oldest.times.first <= due) {
             self.earlier_failures = 0;
         }
-        for it in self.undone.iter_mut().filter(|it| it.times.contains(due) && it.repaired < Some(due)) {
-            it.times.count = it.times.count.saturating_sub(1);
-            it.repaired = Some(due);
+        self.done = self.done.max(Some(due));
+    }
+
+    /// Takes a repaired time out of several that were missed together.
+    fn subtract(&mut self, due: UnixMs) {
+        let Some(place) = self.undone.iter().position(|it| it.times.contains(due)) else { return };
+        let is_new = self.repaired.insert(due) && (self.repaired.len() <= REPAIRED_MAX || self.repaired.pop_first() != Some(due));
+        let times = &mut self.undone[place].times;
+        times.count = times.count.saturating_sub(is_new.into());
+        if times.count == 0 {
+            self.undone.remove(place);
         }
-        self.undone.retain(|it| it.times.count > 0 || it.repaired.is_none());
-        self.done = self.done.max(Some(if mutation::is(Mutation::AnySuccessRecovers) { UnixMs::MAX } else { due }));
     }
 }

@@ -246,6 +246,6 @@ impl<'a> Line<'a> {
     }
 }
 
-fn is_repair(run: &Run) -> bool {
+pub fn is_repair(run: &Run) -> bool {
     round_of(run) > 0 || run.is_backfill()
 }

@@ -58,7 +58,7 @@ fn row(it: &Backfill, clock: &Clock) -> Markup {
             div {
                 p {
                     (mark(state, &(state[..1].to_uppercase() + &state[1..]))) " · "
-                    a href=(runs_link(it.id)) { (number(done as i64)) " of " (number(it.total as i64)) " done" }
+                    a href=(runs_link(it.id)) { (number(it.succeeded as i64)) " of " (number(it.total as i64)) " done" }
                     @if it.failed > 0 { ", " (number(it.failed as i64)) " without success" }
                 }
                 svg width="100%" height="6" aria-hidden="true" {

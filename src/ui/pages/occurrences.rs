@@ -58,6 +58,12 @@ fn took(occurrence: &Occurrence) -> Option<String> {
     Some(span(occurrence.finished_at?.since(occurrence.started_at?)))
 }
 
+/// The due time by the reader's clock, and the day that the commands get, if that is another.
+pub fn due(occurrence: &Occurrence, clock: &Clock) -> String {
+    let other = occurrence.date.filter(|date| *date != clock.date(occurrence.due_at));
+    clock.with_day(occurrence.due_at) + &other.map_or(String::new(), |date| format!(" (job's day {date})"))
+}
+
 /// The due time, and the duration of all the work.
 pub fn day(occurrence: &Occurrence, clock: &Clock) -> Markup {
     html! { span.muted { time { (clock.with_day(occurrence.due_at)) } @if let Some(took) = took(occurrence) { " · " (took) } } }
@@ -77,7 +83,7 @@ pub fn notice(occurrence: &Occurrence, shown: Option<&Run>, clock: &Clock) -> Ma
         div class={ "notice " (look(occurrence.result)) } data-result=(occurrence.result.name()) {
             (icon(look(occurrence.result)))
             p {
-                b { "The work for " (clock.with_day(occurrence.due_at)) (verb) (occurrence.result.name()) }
+                b { "The work for " (due(occurrence, clock)) (verb) (occurrence.result.name()) }
                 @if let Some(took) = took(occurrence) { ", after " (took) } ". "
                 @if occurrence.step.is_some() || occurrence.cause.is_some_and(|cause| cause != Cause::Failed) { (prose(&occurrence.text)) " " }
                 @if occurrence.is_partial { "It ran without the other steps of its flow. " }
@@ -107,6 +113,7 @@ pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup 
                         td.num { (took(it).unwrap_or_default()) }
                         td.say {
                             @if let Some(first) = it.first_due_at { (number(it.count as i64)) " times since " (clock.when(first)) ". " }
+                            @if let Some(date) = it.date.filter(|date| *date != clock.date(it.due_at)) { "For the day " (date.to_string()) ". " }
                             @if let Some(from) = it.moved_from { "Moved from " (clock.when(from)) ". " }
                             @if let Some(note) = note { (prose(&note)) " " } @else if it.cause.is_some() { (prose(&it.text)) " " }
                             (parameters(&it.parameters))

@@ -168,7 +168,7 @@ fn repairs(page: &RunPage, clock: &Clock) -> Markup {
     let Some(own) = page.occurrence().filter(|_| has_ended && run.skipped_count.is_none()) else { return html! {} };
     let is_main = own.result.is_undone() && !page.step().is_some_and(|(flow, ..)| flow.is_resumable);
     html! {
-        a.button.primary[is_main] data-needs="operator" href={ "/ui/runs/" (run.id) "/repeat" } { "Repeat for " (clock.with_day(own.due_at)) "…" }
+        a.button.primary[is_main] data-needs="operator" href={ "/ui/runs/" (run.id) "/repeat" } { "Repeat for " (super::occurrences::due(own, clock)) "…" }
         @if own.verdict().has_work_left() && own.step.is_none() && !run.is_part() {
             a.button data-needs="operator" href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" }
         }

@@ -107,3 +107,13 @@ fn the_four_promises_hold_where_all_features_meet() {
 fn one_seed_gives_one_story() {
     assert!(format!("{:?}", history(3).0) == format!("{:?}", history(3).0));
 }
+
+#[test]
+fn a_wait_ends_after_a_clock_that_was_ahead() {
+    live(318);
+}
+
+#[test]
+fn health_follows_the_history_after_a_resume_that_could_not_read_it() {
+    live(342);
+}

@@ -98,7 +98,9 @@ impl Observer {
                     event: if is_ping { "ping" } else { event.name() }.into(),
                     job: run.job_id.0,
                     due: run.scheduled_at.0,
-                    is_of_backfill: ledger.detail(message, run).is_some_and(|detail| detail.backfill.is_some() && detail.is_notice()),
+                    is_of_backfill: ledger
+                        .detail(message, run)
+                        .is_some_and(|detail| detail.backfill.is_some() && detail.remark.iter().any(|it| it.is_notice())),
                 });
             }
         }

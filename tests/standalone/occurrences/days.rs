@@ -116,3 +116,20 @@ fn a_message_names_the_local_day_the_parameters_and_the_description() {
         }
     }
 }
+
+#[test]
+fn the_steps_of_a_flow_keep_their_day_when_the_root_gets_another_zone() {
+    // These zones never have the same date.
+    let site = Site::new(
+        "{name: root, time_zone: Pacific/Kiritimati, env: {NOTE: $CHRONO_FLOW_DATE}}
+         {name: step, after: [root], env: {NOTE: $CHRONO_FLOW_DATE}}",
+    );
+    site.set("root", "hold");
+    let due = site.run("root");
+    site.wait_starts("root", 1);
+    let listed = site.occurrence("root", due);
+    site.patch("root", json!({"time_zone": "Pacific/Pago_Pago"}));
+    site.clear("root", "hold");
+    site.ends("root", due, "done");
+    assert_eq!([site.notes("root"), site.notes("step")], [[text(&listed["date"])]; 2]);
+}

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has, past_days};
 use crate::caller::{Caller, each};
+use crate::server::eventually;
 
 const STEPS: [&str; 3] = ["a/bill", "a/pay", "b/mail"];
 const FLOW: &str = "{name: a/bill, parameters: {WHO: nobody}, notify: {to: [ops]}}
@@ -222,4 +223,67 @@ fn an_edit_of_a_paused_folder_pauses_no_backfill() {
     site.clear("a/past", "hold");
     site.wait_backfill(&backfill);
     assert_eq!(site.done("a/past"), days);
+}
+
+#[test]
+fn a_stale_step_is_not_repeated_with_its_old_values() {
+    let site = Site::new(FLOW);
+    site.set_values("a/bill", "WHO=ann");
+    let due = site.run_to("a/bill", "done");
+    site.set_values("a/bill", "WHO=bob");
+    site.ask("repeat", "a/bill", due, json!({"only": "a/bill"}), 202);
+    site.ends("a/bill", due, "done");
+    assert_eq!(site.ask("repeat", "a/bill", due, json!({"from": "a/pay"}), 409)["code"], "values_gone");
+    site.repeat("a/bill", due);
+    site.ends("a/bill", due, "done");
+    assert_eq!(site.notes("a/pay"), ["ann", "bob"]);
+}
+
+#[test]
+fn the_run_for_a_message_is_not_repeated_without_it() {
+    let site = Site::new("{name: page}");
+    site.admin.send("PUT /targets/pager", json!({"kind": "job", "job": "page"}), 201);
+    site.add("{name: sync, notify: {to: [pager]}}");
+    site.set("sync", "fail");
+    site.run("sync");
+    site.wait_starts("page", 1);
+    let due = site.started("page")[0];
+    site.ends("page", due, "done");
+    assert_has(site.ask("repeat", "page", due, json!({}), 409), "`pager`");
+}
+
+#[test]
+fn why_gives_the_result_of_a_backfill_from_before_the_job() {
+    let site = Site::new(FLOW);
+    let [day, ..] = past_days(&site, "a/bill", 1);
+    site.set("a/pay", "fail");
+    site.backfill("a/bill", &[day], "missing");
+    site.pause("a");
+    let why = site.why("a/bill", day);
+    assert_has(&why["answer"], "The result for this time is `failed`");
+    assert_has(&why["advice"], "The folder `a` is paused");
+}
+
+#[test]
+fn the_numbers_on_the_page_of_a_job_follow_its_repairs() {
+    let site = Site::new("{name: sync}");
+    let shows = |numbers: &str| eventually(numbers, || site.admin.0.get("/ui/jobs/1").text.contains(numbers).then_some(()));
+    let due = site.fire_to("sync", "done");
+    site.set("sync", "fail");
+    site.repeat("sync", due);
+    shows("<b>1</b> failed");
+    site.clear("sync", "fail");
+    site.backfill("sync", &[due], "failed");
+    shows("<b>0</b> failed");
+}
+
+#[test]
+fn a_failed_repair_opens_no_alarm_of_a_step_that_has_a_later_success() {
+    let site = Site::new(FLOW);
+    site.set("b/mail", "fail");
+    let [older, _] = [(); 2].map(|()| site.run_to("a/bill", "failed"));
+    site.set("a/pay", "fail");
+    site.repeat("a/bill", older);
+    site.ends("a/bill", older, "failed");
+    assert_eq!(site.metric("a/pay", "failures"), Some(0.0));
 }

@@ -98,3 +98,14 @@ fn no_backfill_guesses_about_a_flow_that_was_open_in_the_backup() {
     site.ends("bill", due, "unknown");
     assert_eq!(site.done("pay"), NEVER);
 }
+
+#[test]
+fn reminders_go_on_after_a_restore() {
+    let mut site = Site::new("{name: bill, notify: {to: [ops]}}");
+    site.set("bill", "fail");
+    site.run_to("bill", "failed");
+    site.hears("ops", &["bill failure"]);
+    site.restore();
+    site.patch("bill", json!({"notify": {"remind_after_s": 1}}));
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "This is a reminder");
+}

@@ -222,17 +222,7 @@ impl<'a> Checks<'a> {
         }
         if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused" || it.is_repaired).zip(self.look.failures.get(&job)) {
             let is_well = newest.result == "done" && !newest.is_manual && Some(newest.due) > after_gaps;
-            // A repair that was requested before that success can fail after it. The next success ends its alarm.
-            let succeeded = truth.flow(job).filter_map(|step| truth.story.ends.get(&(step, newest.due))).max();
-            let is_racing = |due| {
-                truth
-                    .story
-                    .calls
-                    .iter()
-                    .any(|it| [Ask::Redo, Ask::RedoOnly].contains(&it.ask) && it.times == (due..=due) && Some(&it.at) < succeeded)
-            };
-            let racing = shown.iter().filter(|it| it.is_repaired && is_failure(it) && is_racing(it.due)).count();
-            let agrees = if is_well { *metric <= racing as u64 } else { *metric >= failed.len() as u64 };
+            let agrees = if is_well { *metric == 0 } else { *metric >= failed.len() as u64 };
             self.demand(agrees, OneAnswer, (job, newest.due), "the metric and the occurrences disagree");
         }
         let has_own_limit = truth.rules(truth.root(job), "long_running_after_s").any(|it| !it.is_null());

@@ -87,7 +87,6 @@ mod tests {
     pub fn letter() -> Letter {
         Letter {
             occurrences: Vec::new(),
-            is_notice: false,
             kind: "job.failure".into(),
             title: "a/<b> failed".into(),
             text: "It ran on w, and failed.".into(),

@@ -32,15 +32,13 @@ pub fn events(letter: &Letter, routing_key: &str) -> Vec<Value> {
         (true, false) => return Vec::new(),
         (false, _) => "trigger",
     };
-    // No recovery will resolve it, so it must not take the key of its job.
-    if letter.is_notice {
-        return vec![event(action, &own_subject, letter.runs.first())];
-    }
     if letter.runs.is_empty() {
         return vec![event(action, &letter.subject, None)];
     }
+    // No recovery will resolve a notice, so it must not take the key of its job.
+    let subject = |run: &Run| if letter.is_notice(run) { format!("{own_subject} {}", of_job(run.job_id)) } else { of_job(run.job_id) };
     // A message has several jobs if it is from before an upgrade, or the target had another kind. It names only the first ones.
-    let mut events: Vec<Value> = letter.runs.iter().map(|run| event(action, &of_job(run.job_id), Some(run))).collect();
+    let mut events: Vec<Value> = letter.runs.iter().map(|run| event(action, &subject(run), Some(run))).collect();
     if !letter.is_good && letter.count > letter.runs.len() as u64 {
         events.push(event(action, &own_subject, None));
     }
@@ -68,7 +66,7 @@ fn details(letter: &Letter, run: Option<&Run>) -> Value {
 pub fn ping(mut url: Url, letter: &Letter) -> Option<Post> {
     let signal = match (letter.is_good, letter.is_over) {
         // `/log` does not change the state of the check.
-        _ if letter.kind == TEST || letter.is_notice => "/log",
+        _ if letter.kind == TEST || matches!(&letter.runs[..], [run] if letter.is_notice(run)) => "/log",
         (true, true) => "",
         (true, false) => return None,
         (false, _) => "/fail",

@@ -34,6 +34,8 @@ pub enum Objection {
     StepsUnknown,
     /// A step, and its parameter.
     ValueGone(String, String),
+    /// This target may have started the run. The history does not keep the variables of its message.
+    MessageGone(String),
     ValueMissing(String, String),
     ValueUnused(String),
     /// With the steps that have work left.
@@ -71,6 +73,9 @@ impl Planner<'_> {
         };
         if action.job().is_some_and(|job| !self.ledger.has_job(job)) {
             return Err(Objection::JobDeleted);
+        }
+        if let Some(target) = self.starting_target().filter(|_| !matches!(action, RepairAction::MarkDone { .. })) {
+            return Err(Objection::MessageGone(target));
         }
 
         // A whole repeat is a new flow by today's edges. Any other repair goes on in the flow that counts.
@@ -117,6 +122,11 @@ impl Planner<'_> {
                 overtaken: Vec::new(),
             }),
         })
+    }
+
+    fn starting_target(&self) -> Option<String> {
+        let name = self.ledger.packed_job(self.root.job_id).filter(|_| self.root.is_manual)?.head().name;
+        self.ledger.targets().find(|(_, target)| target.job.as_deref() == Some(name)).map(|(target, _)| target.to_owned())
     }
 
     fn name(&self, step: &Member) -> String {

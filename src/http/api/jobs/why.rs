@@ -113,10 +113,8 @@ async fn first_in_minute(context: &Context, job: JobId, at: UnixMs) -> Result<Op
 
 /// Adds the occurrences of the instant. While the database is down, they may be missing.
 async fn read_occurrences(context: &Context, facts: &mut Facts) {
-    // A backfill takes its time out of those that were skipped together.
-    let single = facts.run().filter(|run| run.skipped_count.is_none());
     let part = || facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part());
-    if let Some(run) = single.or(facts.backfilled()).or(facts.run()).or_else(part).map(|run| run.id) {
+    if let Some(run) = facts.single_run().or_else(part).map(|run| run.id) {
         facts.occurrences = context.engine.occurrences_with(run).await.unwrap_or_default();
     }
 }

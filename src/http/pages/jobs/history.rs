@@ -6,6 +6,7 @@ use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
+use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::{Job, JobId, Run, RunState, Scope, UnixMs};
 use chrono_flow_store::{RunFilter, StoreError};
 use chrono_flow_ui::is_intended;
@@ -32,6 +33,7 @@ const UNEXPLAINED_MAX: u32 = 1_000;
 
 pub async fn read(visit: &Visit<'_>, job: &Job, period: Period) -> Result<History, Problem> {
     let mut history = with_backfills(visit, job, period).await?;
+    let has_repairs = history.runs.iter().any(is_repair);
     history.runs.retain(|run| !run.is_backfill());
     history.sample.iter_mut().for_each(|sample| sample.runs.retain(|run| !run.is_backfill()));
     history.intended = skips::intended(visit.context, job, history.counted.as_deref().unwrap_or_default());
@@ -44,10 +46,13 @@ pub async fn read(visit: &Visit<'_>, job: &Job, period: Period) -> Result<Histor
     }
     let engine = &visit.context.engine;
     let steps = engine.job_flow(job.id).steps.len();
-    if steps > 1 && job.spec.after.is_empty() {
-        let limit = (STEPS_MAX / steps).max(FLOWS_MIN);
+    if (steps > 1 || has_repairs) && job.spec.after.is_empty() {
+        let limit = (STEPS_MAX / steps.max(1)).max(FLOWS_MIN);
         let flows = OccurrenceQuery { job: Some(job.id), since: Some(from), limit, ..OccurrenceQuery::default() };
-        history.add_flows(&engine.occurrences(flows).await?.occurrences);
+        let occurrences = engine.occurrences(flows).await?.occurrences;
+        history.add_flows(&occurrences);
+        history.add_repairs(&occurrences);
+        history.flows_since.take_if(|_| steps <= 1);
     }
     Ok(history)
 }

@@ -2,14 +2,14 @@
 //!
 //! Invariants:
 //! - A target hears each kind of problem of a job once, until the recovery.
-//! - A target that hears of a cause does not also hear of its effects on the root, or on later steps.
+//! - A target that hears of a cause does not also hear of its effects on the root, or on later steps, unless only their rules remind.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::apply::notifications::ALL;
 use crate::messages::About;
-use crate::occurrences::{Alarm, Remark, Report};
+use crate::occurrences::{Alarm, Remark, Report, is_slow};
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::level::OCCURRENCES;
@@ -20,12 +20,10 @@ use chrono_flow_model::{
 
 use super::work::{Origin, Work};
 
-pub(super) struct Alarms<'a>(pub &'a mut Ledger);
+/// Healthchecks only logs a notice, and takes five pings a minute. So it gets none while this many messages wait.
+const PINGS_MAX: u32 = 3;
 
-/// Whether an event is about time, and not about a result.
-fn is_slow(event: Event) -> bool {
-    matches!(event, Event::Late | Event::LongRunning | Event::Overdue)
-}
+pub(super) struct Alarms<'a>(pub &'a mut Ledger);
 
 impl Alarms<'_> {
     /// Reports work that is not done, by the rule of its job.
@@ -34,7 +32,7 @@ impl Alarms<'_> {
         if event == Event::Failure && self.0.health().failures(work.job()) < rule.after_failures {
             return;
         }
-        rule.to.retain(|target| !self.hears_cause(work, target));
+        rule.to.retain(|target| !self.hears_cause(work, target) || rule.remind_after_ms.is_some() && !self.is_reminded(work, target));
         let report = work.report(self.0);
         self.open(work.at, event, rule, report);
     }
@@ -60,7 +58,7 @@ impl Alarms<'_> {
     fn hears_cause(&self, work: &Work, target: &str) -> bool {
         let Some((culprit, flow)) = work.blame else { return false };
         let has_heard = |alarm: &Arc<Alarm>| alarm.heard.iter().any(|(event, name)| **name == *target && !is_slow(*event));
-        let is_told = |alarm: &&Arc<Alarm>| alarm.report.run.scheduled_at == work.due() && culprit != work.job();
+        let is_told = |alarm: &&Arc<Alarm>| alarm.due == work.due() && culprit != work.job();
         if self.0.work.alarms.get(&culprit).filter(is_told).is_some_and(has_heard) {
             return true;
         }
@@ -74,11 +72,18 @@ impl Alarms<'_> {
         self.0.rule_for(work.root).is_some_and(|rule| rule.on.contains(&event) && rule.to.iter().any(|name| **name == *target))
     }
 
+    /// Whether the job that tells the cause of this work also reminds a target of it.
+    fn is_reminded(&self, work: &Work, target: &str) -> bool {
+        let tellers = work.blame.map(|(culprit, _)| culprit).into_iter().chain([work.root]).filter(|job| *job != work.job());
+        let mut rules = tellers.filter_map(|job| self.0.rule_for(job));
+        rules.any(|rule| rule.remind_after_ms.is_some() && rule.to.iter().any(|name| **name == *target))
+    }
+
     /// After a paused step, only the first one that did not run says so.
     fn heard_of_parent(&self, work: &Work, target: &str) -> bool {
         let earlier = self.0.with_ancestors(self.0.parents_of(work.job()));
         let mut alarms = earlier.iter().filter_map(|job| self.0.work.alarms.get(job));
-        alarms.any(|alarm| alarm.report.run.scheduled_at == work.due() && alarm.heard.contains(&(Event::Missed, target.into())))
+        alarms.any(|alarm| alarm.due == work.due() && alarm.heard.contains(&(Event::Missed, target.into())))
     }
 
     /// Sends a problem to those targets of the rule that have not heard it.
@@ -88,17 +93,12 @@ impl Alarms<'_> {
             return;
         }
         let is_new = !self.0.notifications.troubles.entry(job).or_default().begin(event, &rule).is_empty();
-        let first = || Arc::new(Alarm { heard: BTreeSet::new(), since: at, told_at: at, event, report: report.clone(), slow: None });
-        let alarm = Arc::make_mut(self.0.work.alarms.entry(job).or_insert_with(first));
+        let alarm = Arc::make_mut(self.0.work.alarms.entry(job).or_insert_with(|| Arc::new(Alarm::new(at))));
         rule.to.retain(|target| alarm.heard.insert((event, target.clone())) || is_new);
-        if is_slow(event) {
-            alarm.slow = alarm.slow.max(Some(report.run.scheduled_at));
-        }
         if !rule.to.is_empty() {
             alarm.told_at = at;
         }
-        alarm.event = event;
-        alarm.report = report.clone();
+        alarm.add(event, &report);
         self.send(at, event, &rule, &report, self.0.health().failures(job));
     }
 
@@ -128,15 +128,14 @@ impl Alarms<'_> {
         let is_timed = work.origin == Origin::Live && work.verdict != Verdict::NOT_NEEDED;
         let slow_now = Vec::from_iter(rule.out_of_time(&report.detail.complete(Run::clone(&work.run)), work.at).filter(|_| is_timed));
         let is_behind = |due: UnixMs| due > work.due() || due < work.due() && self.0.is_open_at(job, due);
-        let stays_slow = alarm
-            .as_ref()
-            .is_some_and(|alarm| alarm.slow.is_some_and(|due| is_behind(due) || work.is_partial && alarm.report.detail.flow.is_some()));
+        let slow = alarm.as_ref().and_then(|alarm| alarm.slow.as_ref());
+        let stays_slow = slow.is_some_and(|(_, slow)| is_behind(slow.run.scheduled_at) || work.is_partial && slow.detail.flow.is_some());
         let stays = |event: &Event| slow_now.contains(event) || stays_slow && is_slow(*event);
 
         let told = self.0.notifications.troubles.get(&job).map(|trouble| trouble.told.clone()).unwrap_or_default();
         if !slow_now.is_empty() || told.iter().any(stays) {
             self.0.notifications.troubles.entry(job).or_default().told.retain(stays);
-            self.0.work.alarms.get_mut(&job).into_iter().for_each(|alarm| Arc::make_mut(alarm).heard.retain(|(event, _)| stays(event)));
+            self.0.work.alarms.get_mut(&job).into_iter().for_each(|alarm| Arc::make_mut(alarm).retain(stays));
             return slow_now.iter().for_each(|event| self.open(work.at, *event, rule.clone(), report.clone()));
         }
         self.forget(job);
@@ -171,12 +170,17 @@ impl Alarms<'_> {
     /// Sends a message that opens no alarm. It stands alone, so that a target with a state can tell it from one that does.
     fn notice(&mut self, at: UnixMs, event: Event, rule: &Rule, report: &Report) {
         for target in &rule.to {
+            let is_busy = self.0.notifications.targets.get(target).is_some_and(|delivery| delivery.waiting >= PINGS_MAX);
+            if is_busy && self.0.is_monitor(target, TargetKind::Healthchecks) {
+                continue;
+            }
             let run = (report.run.clone(), 1);
             if !self.0.is_full(target) {
                 let number = self.0.add(target.clone(), at, About::Jobs { event, folder: None, runs: vec![run], count: 1 }, false);
                 self.attach(number, report);
-            } else if !self.0.is_monitor(target, TargetKind::Healthchecks) {
-                self.0.collect(target, at, event, ALL, run);
+            } else {
+                let number = self.0.collect(target, at, event, ALL, run);
+                self.attach(number, report);
             }
         }
     }
@@ -236,10 +240,7 @@ impl Ledger {
             }
             let work = Work::of(Arc::new(self.skipped_row(step, at, Reason::Upstream, at)), verdict, at);
             // It stands for no due time. Only a later success ends it.
-            self.work.health.fail(
-                step,
-                Undone { times: Times { count: 0, ..work.times() }, verdict, run: work.run.id, is_partial: false, repaired: None },
-            );
+            self.work.health.fail(step, Undone { times: Times { count: 0, ..work.times() }, verdict, run: work.run.id, is_partial: false });
             if let Some(rule) = self.rule_for(step) {
                 let report = work.report(self).with(Remark::CutOff);
                 Alarms(self).open(at, Event::Missed, rule, report);

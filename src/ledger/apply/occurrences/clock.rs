@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::occurrences::{Remark, Report};
+use crate::occurrences::Report;
 use crate::state::Ledger;
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, UnixMs, Verdict};
 
@@ -41,10 +41,14 @@ pub(super) fn remind(ledger: &mut Ledger, at: UnixMs, job: JobId) {
     let Some(mut rule) = reminding_rule(ledger, job, at) else { return };
     let Some(alarm) = ledger.work.alarms.get_mut(&job).map(Arc::make_mut) else { return };
     alarm.told_at = at;
-    let event = alarm.event;
-    rule.to.retain(|_| rule.on.contains(&event));
+    let problem = alarm.undone.iter().chain(&alarm.slow).find(|(event, _)| rule.on.contains(event));
+    let Some((event, mut report)) = problem.cloned() else { return };
+    // The other targets have heard the cause from another job. But if the rule has only new ones, somebody must hear it.
+    if rule.to.iter().any(|target| alarm.heard.contains(&(event, target.clone()))) {
+        rule.to.retain(|target| alarm.heard.contains(&(event, target.clone())));
+    }
     alarm.heard.extend(rule.to.iter().map(|target| (event, target.clone())));
-    let report = alarm.report.clone().with(Remark::Reminder { since: alarm.since });
+    report.detail.alarm_since = Some(alarm.since);
     let failures = ledger.health().failures(job);
     Alarms(ledger).send(at, event, &rule, &report, failures);
 }

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::occurrences::{Alarm, Detail, Report};
+use crate::occurrences::{Alarm, Detail, Remark, Report};
 use crate::state::{Ledger, blank};
 use chrono_flow_model::{Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict};
+
+use super::work::{Origin, Work};
 
 /// The watermark is at most about this far ahead of the clock.
 const LOOKED_AHEAD_MS: i64 = 5_000;
@@ -27,8 +29,22 @@ impl Ledger {
             round.has_run = flow.ends().any(|end| end.verdict().result.has_run());
             round.judged = flow.members.iter().zip(0..).skip(1).filter(|(step, _)| step.end.is_some()).map(|(_, number)| number).collect();
             // A failure was told when it happened.
-            round.judged.extend(flow.ends().any(|end| end.state.is_failure()).then_some(0));
+            if let Some((failed, step)) = flow.members.iter().zip(0..).find(|(step, _)| step.end.is_some_and(|end| end.state.is_failure()))
+            {
+                round.judged.extend([0]);
+                from_open_flow(self, id, Verdict { step, ..failed.verdict() });
+            }
         }
+    }
+}
+
+/// Level 6 has no trouble for a root whose targets have heard from its step.
+fn from_open_flow(ledger: &mut Ledger, flow: RunId, verdict: Verdict) {
+    if let Ok(work) = Work::of_step(ledger, ledger.watermark, (flow, 0), verdict, None)
+        && !matches!(work.origin, Origin::Backfill(_))
+        && ledger.has_job(work.job())
+    {
+        ledger.work.health.fail(work.job(), work.undone());
     }
 }
 
@@ -37,31 +53,48 @@ fn failed_row(ledger: &Ledger, job: JobId, id: RunId, due: UnixMs) -> Run {
     Run { finished_at: Some(due), ..blank(id, job, ledger.jobs.get(&job), Trigger::Schedule, due, RunState::Failed) }
 }
 
+/// A guess, until [`from_history`] brings the times.
 fn from_trouble(ledger: &mut Ledger, job: JobId, trouble: &JobTrouble) {
     let now = ledger.watermark;
     let oldest_open = ledger.oldest_open(job, ledger.root_of(job)).map_or(now, |open| open.min(now));
-    let failed = trouble.run.filter(|_| trouble.failures > 0);
-    let run = match (failed, ledger.notifications.overlaps.get(&job)) {
-        (Some(run), _) => failed_row(ledger, job, run, run.instant()),
-        // The end of the run that hangs is no recovery.
-        (None, Some(hanging)) => ledger.skipped_row(job, hanging.due + 1, Reason::Overlap, now),
-        // The missed time is not known. Work that is open or still to come is later.
-        (None, None) => ledger.skipped_row(job, oldest_open.min(now - LOOKED_AHEAD_MS), Reason::Missed, now),
+    let failed = trouble.run.filter(|_| trouble.failures > 0).map(|run| failed_row(ledger, job, run, run.instant()));
+    let undone = |run: &Run, count| Undone {
+        times: Times { count, ..Times::one(run.scheduled_at) },
+        verdict: Verdict::of_run(run),
+        run: run.id,
+        is_partial: false,
     };
-    let verdict = Verdict::of_run(&run);
-    let is_undone = failed.is_some() || trouble.told.contains(&Event::Missed);
-    if is_undone {
-        let times = Times { count: failed.is_some().into(), ..Times::one(run.scheduled_at) };
-        let newest = Undone { times, verdict, run: run.id, is_partial: false, repaired: None };
-        ledger.work.health.inherit(job, JobHealth::inherited(newest, trouble.failures));
+    if let Some(run) = &failed {
+        ledger.work.health.inherit(job, JobHealth::inherited(undone(run, 1), trouble.failures));
     }
-    if let Some(event) = trouble.told.iter().copied().rfind(|event| *event != Event::Recovery) {
-        let targets = ledger.rule_for(job).map(|rule| rule.to).unwrap_or_default();
-        let heard = trouble.told.iter().flat_map(|event| targets.iter().map(|target| (*event, target.clone()))).collect();
-        let slow = (!is_undone).then_some(run.scheduled_at);
-        let report = Report { run: Arc::new(run), detail: Detail::of(verdict) };
-        ledger.work.alarms.insert(job, Arc::new(Alarm { heard, since: now, told_at: now, event, report, slow }));
+    // The time that was missed or slow is not known. Work that is open or still to come is not older.
+    let recent = ledger.skipped_row(job, oldest_open.min(now - LOOKED_AHEAD_MS), Reason::Missed, now);
+    // The end of the run that hangs is no recovery.
+    let hanging = ledger.notifications.overlaps.get(&job).map(|hanging| ledger.skipped_row(job, hanging.due + 1, Reason::Overlap, now));
+    if let Some(run) = hanging.as_ref().or(failed.is_none().then_some(&recent)).filter(|_| trouble.told.contains(&Event::Missed)) {
+        ledger.work.health.fail(job, undone(run, 0));
     }
+
+    let targets = ledger.rule_for(job).map(|rule| rule.to).unwrap_or_default();
+    for &event in &trouble.told {
+        match (event, &failed) {
+            // This stands for a problem that may be told again.
+            (Event::Recovery, Some(run)) => keep_alarm(ledger, Event::Failure, run, &[]),
+            (Event::Recovery, None) => {}
+            (Event::Failure, Some(run)) => keep_alarm(ledger, event, run, &targets),
+            (Event::Missed, _) => keep_alarm(ledger, event, hanging.as_ref().unwrap_or(&recent), &targets),
+            _ => keep_alarm(ledger, event, &recent, &targets),
+        }
+    }
+}
+
+/// Opens an alarm without a message, so that its reminders go on.
+fn keep_alarm(ledger: &mut Ledger, event: Event, run: &Run, heard_by: &[Box<str>]) {
+    let report = Report { run: Arc::new(run.clone()), detail: Detail::of(Verdict::of_run(run)), is_partial: false };
+    let now = ledger.watermark;
+    let alarm = Arc::make_mut(ledger.work.alarms.entry(run.job_id).or_insert_with(|| Arc::new(Alarm::new(now))));
+    alarm.heard.extend(heard_by.iter().map(|target| (event, target.clone())));
+    alarm.add(event, &report.with(Remark::Inherited));
 }
 
 pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, is_last: bool) {
@@ -70,15 +103,17 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
     }
     for (job, health) in jobs {
         let failures = health.failures();
-        let is_own = health
-            .newest()
-            .is_some_and(|newest| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none()));
+        let is_own = |newest: &Undone| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none());
+        let own = health.newest().copied().filter(is_own);
         if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir {
             continue;
         }
         // The lost ledger has probably told it. So the recovery is sent, and so is the next failure.
-        if is_own && ledger.rule_for(job).is_some_and(|rule| rule.on.contains(&Event::Failure) && failures >= rule.after_failures) {
+        if let Some(own) = own
+            && ledger.rule_for(job).is_some_and(|rule| rule.on.contains(&Event::Failure) && failures >= rule.after_failures)
+        {
             ledger.notifications.troubles.entry(job).or_default().tell_again();
+            keep_alarm(ledger, Event::Failure, &failed_row(ledger, job, own.run, own.times.last), &[]);
         }
     }
     ledger.work.health.is_recalling = !is_last;

@@ -7,7 +7,7 @@ use crate::command::Effect;
 use crate::occurrences::Remark;
 use crate::state::Ledger;
 use chrono_flow_model::notifications::rules::Overlaps;
-use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, Undone, UnixMs, Verdict};
+use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, UnixMs, Verdict};
 
 use super::alarms::Alarms;
 use super::work::{Origin, Work};
@@ -69,8 +69,10 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     if work.origin == (Origin::Repair { is_overtaken: true }) || ledger.health().is_overtaken(work.job(), work.due()) {
         return Alarms(ledger).tell_once(work, event);
     }
-    let undone = Undone { times: work.times(), verdict: work.verdict, run: work.run.id, is_partial: work.is_partial, repaired: None };
-    ledger.work.health.fail(work.job(), undone);
+    ledger.work.health.fail(work.job(), work.undone());
+    if work.origin != Origin::Live {
+        ledger.work.health.doubt(work.job());
+    }
     Alarms(ledger).raise(work, event);
 }
 

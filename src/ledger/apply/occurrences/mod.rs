@@ -63,6 +63,7 @@ impl Ledger {
             OccurrenceCommand::Recall { jobs, is_last } => inherit::from_history(self, jobs, is_last),
             OccurrenceCommand::Remind { at, jobs } => jobs.into_iter().for_each(|job| clock::remind(self, at, job)),
             OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
+            OccurrenceCommand::NewestDone(jobs) => jobs.into_iter().for_each(|(job, done)| self.work.health.settle(job, done)),
         }
         Reply::Done
     }

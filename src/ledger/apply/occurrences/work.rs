@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::groups::{Broken, End, Group, GroupId, RoundKind, derived_id};
 use crate::occurrences::{Detail, Report};
 use crate::state::{Ledger, blank};
-use chrono_flow_model::{JobId, Membership, Run, RunId, RunState, Times, Trigger, UnixMs, Values, Verdict};
+use chrono_flow_model::{JobId, Membership, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Values, Verdict};
 
 #[derive(Clone)]
 pub(super) struct Work {
@@ -109,6 +109,10 @@ impl Work {
         Times { first: self.run.skipped_from.unwrap_or(self.due()), last: self.due(), count: self.run.skipped_count.unwrap_or(1) }
     }
 
+    pub fn undone(&self) -> Undone {
+        Undone { times: self.times(), verdict: self.verdict, run: self.run.id, is_partial: self.is_partial }
+    }
+
     pub fn report(&self, ledger: &Ledger) -> Report {
         let own = ledger.with_parameters(Run { id: self.source, ..Run::clone(&self.run) });
         let mut detail = Detail {
@@ -131,7 +135,7 @@ impl Work {
                 detail.parameters.retain(|name, _| !name.starts_with(crate::apply::parameters::OF_EVENT));
             }
         }
-        Report { run: self.run.clone(), detail }
+        Report { run: self.run.clone(), detail, is_partial: self.is_partial }
     }
 }
 

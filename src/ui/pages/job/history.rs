@@ -93,6 +93,19 @@ impl History {
         }
     }
 
+    /// The counts know no repairs. A step that has one is counted by its occurrences, if all are at hand.
+    pub fn add_repairs(&mut self, occurrences: &[Occurrence]) {
+        let ended = || occurrences.iter().filter(|it| !it.is_manual && it.result != OccurrenceResult::Open);
+        let repaired = BTreeSet::from_iter(ended().filter(|it| it.is_repaired).map(|it| step_of(it.due_at)));
+        for (step, fates) in self.counted.iter_mut().flatten().filter(|(step, _)| repaired.contains(step)) {
+            let mut anew = Fates { due: fates.due, ..Fates::default() };
+            ended().filter(|it| step_of(it.due_at) == *step && it.count == 1).for_each(|it| anew.count(as_state(it), false, 1));
+            if anew.recorded() == fates.recorded() {
+                *fates = anew;
+            }
+        }
+    }
+
     /// The counts in which a run that has recovered has succeeded.
     fn settled(&self) -> impl Iterator<Item = (i32, Fates)> {
         self.counted.iter().flatten().map(|(step, fates)| (*step, fates.after_retries()))

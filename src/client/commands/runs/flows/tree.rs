@@ -155,7 +155,7 @@ fn rows(screen: &Screen, step: &Step, line: &Line, after: String) -> Vec<Vec<Str
     }
     let rest: Vec<_> = parts.map(|(_, part)| state_name(part.state.as_ref())).collect();
     if let more @ 1.. = rest.len() {
-        rows.push(left_out(format!("{}… {more} more", line.below), listed(BTreeSet::from_iter(rest).into_iter())));
+        rows.push(left_out(format!("{}… {more} more", line.below), listed(BTreeSet::from_iter(rest))));
     }
     rows
 }
