@@ -304,8 +304,14 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
     let repair = |ago: i64, action| {
         let flow = RunId::at(at - ago, 7);
         let steps = Group::new(at - ago, ledger.new_steps(job, true));
-        let past =
-            PastFlow { steps, parts: BTreeMap::new(), parameters: [(0, values.clone())].into(), moved_from: Some(DAY), is_manual: false };
+        let past = PastFlow {
+            steps,
+            parts: BTreeMap::new(),
+            parameters: [(0, values.clone())].into(),
+            moved_from: Some(DAY),
+            found_by: Some(run),
+            is_manual: false,
+        };
         let request = Request { id: flow.0, is_named: false };
         OccurrenceCommand::Repair(Box::new(Repair {
             at,

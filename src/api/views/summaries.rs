@@ -98,6 +98,7 @@ summaries! {
         occurrence: OccurrenceSummary,
         flow_id: RunId,
         stale: Vec<String>,
+        reused: Vec<String>,
         paused: Vec<String>,
     }
 

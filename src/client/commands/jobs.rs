@@ -16,7 +16,7 @@ use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::jobs::{Deleted, LastRun, Next};
 use chrono_flow_api::views::runs::Explanation;
-use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
+use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
 use chrono_flow_model::{Edge, JobSpec, Need, OccurrenceResult, On, RunState, form};
@@ -254,7 +254,10 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
         None => {
             // This list also has skipped runs.
             let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit=1&until={}", found.path(), screen.now))?.read()?;
-            runs.first().map_or(screen.now, |run| run.scheduled_at)
+            // A step has no run if its root was skipped.
+            let of_step = found.job.spec.schedule.is_none().then(|| api.get(format!("{}/occurrences?limit=1", found.path())));
+            let newest: Vec<OccurrenceSummary> = of_step.and_then(|answer| answer.ok()?.read().ok()).unwrap_or_default();
+            runs.iter().map(|run| run.scheduled_at).chain(newest.iter().map(|it| it.due_at)).max().unwrap_or(screen.now)
         }
     };
     let answer = api.get(format!("{}/explain?at={}", found.path(), encode(&at.to_string())))?;

@@ -108,7 +108,11 @@ fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
         None if run.state.is_failure() => Some(format!(" To run it again for the same time: chrono-flow run repeat {}", run.id)),
         None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
         None => Some(match run.skipped_from {
-            Some(first) => format!(" To run these times: chrono-flow job backfill {} --from {first}", run.job_id),
+            Some(first) => format!(
+                " To run these times: chrono-flow job backfill {} --from {first} --until {}",
+                run.job_id,
+                run.scheduled_at.plus_secs(1)
+            ),
             None => format!(" To run it for that time: chrono-flow run repeat {}", run.id),
         }),
     }

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use chrono_flow_ledger::{Detail, Ledger, Remark};
 use chrono_flow_model::schedule::{Due, LocalClock};
-use chrono_flow_model::{Cause, Date, OccurrenceResult, Run, Times, UnixMs};
+use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, Times, UnixMs};
 
 /// The text has this many characters of each parameter, and of the description. Webhooks get all.
 const VALUE_CHARS_MAX: usize = 100;
@@ -36,7 +36,7 @@ impl Work {
         let root = ledger.job(ledger.root_of(run.job_id));
         let due = Due { at: run.scheduled_at, moved_from: detail.moved_from };
         let origin = root.as_ref().map_or(due.at, |root| ledger.origin_of(root, due));
-        let clock = LocalClock::of(&root.map(|root| root.spec).unwrap_or_default());
+        let clock = root.map_or_else(|| LocalClock::of(&JobSpec::default()), |root| ledger.clock_of(&root, due.at, detail.found_by));
         let not_done = match &detail.remark {
             Some(Remark::Left(left)) => left.clone(),
             Some(Remark::Backfill { times, .. }) => times.iter().copied().map(Times::one).collect(),

@@ -1,6 +1,7 @@
 //! Finds the occurrences that runs wait for with `needs`, without `within_s` (PROTOCOL K5). The ledger then follows their results.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_ledger::{Awaited, Command, Ledger, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::schedule::{Agenda, Due, JobFires};
-use chrono_flow_model::{Concern, Job, JobId, Occurrence, OccurrenceResult, RunId, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Cause, Concern, Job, JobId, Occurrence, OccurrenceResult, RunId, Trigger, UnixMs, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 use super::reader::Reader;
@@ -25,6 +26,7 @@ const HISTORY_WAIT: Duration = Duration::from_secs(1);
 /// The search passes over at most this many times that `overlap` has skipped.
 const PASSED_MAX: usize = 1_000;
 const RUNS_PER_ENTRY_MAX: usize = 1_000;
+const NONE: Awaited = Awaited { due: None, verdict: None };
 
 /// The need of all runs with the same times.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +57,11 @@ async fn supply(inner: &EngineState, renews: bool) -> anyhow::Result<()> {
     let mut reader = Reader::strict(inner);
     let mut found = Vec::new();
     for (question, runs) in inner.look(reader.ledger.clone(), move |ledger| questions(ledger, renews)).await {
+        // Only the history has the times of a schedule before its last edit, and only once they have come.
+        let root = reader.ledger.job(reader.ledger.root_of(question.job));
+        if root.is_some_and(|root| edited_at(&reader.ledger, &root).min(question.time) > inner.clock.wall()) {
+            continue;
+        }
         let awaited = answer(&mut reader, question).await;
         // An outage of the database takes back nothing that it has told.
         let is_news = |run: &RunId| {
@@ -90,37 +97,69 @@ fn agenda(ledger: &Ledger, root: &Job) -> Agenda {
     ledger.agenda(root, JobFires::since_ever(root).unwrap_or_else(|_| JobFires::never()))
 }
 
+/// Up to this time, the schedule or the calendar may have given other times than today.
+fn edited_at(ledger: &Ledger, root: &Job) -> UnixMs {
+    let calendar = root.spec.calendar.as_deref().and_then(|name| ledger.calendar(name));
+    calendar.iter().map(|calendar| calendar.effective_from).fold(root.effective_from, UnixMs::max)
+}
+
 fn origin(due: Due) -> UnixMs {
     due.moved_from.unwrap_or(due.at)
 }
 
 async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Question) -> Awaited {
-    let mut awaited = Awaited { due: None, verdict: None };
+    let mut awaited = NONE;
     let Some(root) = reader.ledger.job(reader.ledger.root_of(job)) else { return awaited };
     let agenda = agenda(&reader.ledger, &root);
     let mut is_bounded = false;
     for _ in 0..PASSED_MAX {
-        let Some(due) = agenda.newest_run(time).filter(|due| !is_bounded || Some(origin(*due)) > previous) else { break };
+        let Some(mut due) = agenda.newest_run(time).filter(|due| !is_bounded || Some(origin(*due)) > previous) else { break };
+        let is_edited = origin(due) <= edited_at(&reader.ledger, &root);
+        if is_edited && due.moved_from.is_some() && !was_moved(reader, &root, due).await {
+            due = Due { at: origin(due), moved_from: None };
+        }
         awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await };
 
-        // Before the last edit, the schedule may have had other times. One of them counts if it is in the same period.
-        if due.moved_from.is_none() && due.at <= root.effective_from {
-            let period_began = agenda.newest_run(due.at - 1).map(origin).filter(|_| awaited.verdict.is_none()).unwrap_or(due.at);
-            if let Some(other) =
-                newest_between(reader, job, period_began + 1, time).await.filter(|it| it.due_at <= time && it.moved_from.is_none())
-            {
-                awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
+        // A time from before the edit counts if it is later, or stands in for this one in the same period.
+        if is_edited {
+            let is_unknown = awaited.verdict.is_none() && due.moved_from.is_none();
+            let after = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
+            match newest_between(reader, job, after + 1, time).await.filter(|it| it.moved_from.is_none()) {
+                Some(other) => {
+                    due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };
+                    awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
+                }
+                None if reader.is_from_ledger && has_work_between(&reader.ledger, &root, job, due.at + 1..=time) => return NONE,
+                None => {}
             }
         }
         match awaited.verdict {
             Some(verdict) if verdict.result == OccurrenceResult::Excused && verdict.concern() == Concern::GaveWay => is_bounded = true,
             // The calendar was different at that time.
-            Some(verdict) if verdict.cause == Some(chrono_flow_model::Cause::Calendar) => {}
+            Some(verdict) if verdict.cause == Some(Cause::Calendar) => {}
             _ => break,
         }
-        time = due.moved_from.or(awaited.due).unwrap_or(due.at) - 1;
+        time = origin(due) - 1;
     }
     awaited
+}
+
+/// Whether a move that today's calendar gives was really made, by the schedule or by a backfill.
+async fn was_moved(reader: &mut Reader<'_>, root: &Job, due: Due) -> bool {
+    if reader.ledger.marks(root.id).moves_from.contains_key(&origin(due)) || due.at.max(origin(due)) < root.created_at {
+        return true;
+    }
+    match newest_between(reader, root.id, origin(due), origin(due)).await {
+        Some(fire) => fire.cause == Some(Cause::Superseded),
+        None => newest_between(reader, root.id, due.at, due.at).await.is_some_and(|it| it.moved_from == due.moved_from),
+    }
+}
+
+/// Whether the ledger knows of scheduled work for one of these times.
+fn has_work_between(ledger: &Ledger, root: &Job, job: JobId, times: RangeInclusive<UnixMs>) -> bool {
+    let runs = ledger.open_runs_of(root.id).filter(|run| !run.is_by_hand).map(|run| run.scheduled_at);
+    let flows = ledger.flows_of(root.id).filter(|(id, flow)| ledger.is_of_due_time(*id, flow)).map(|(_, flow)| flow.scheduled_at);
+    runs.chain(flows).chain(ledger.needed().times(job)).any(|due| times.contains(&due))
 }
 
 async fn verdict_at(reader: &mut Reader<'_>, job: JobId, due: UnixMs) -> Option<Verdict> {

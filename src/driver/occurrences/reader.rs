@@ -8,8 +8,8 @@ use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::{self, Today};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
-use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
-use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_model::schedule::{Due, JobFires};
+use chrono_flow_model::{Date, Job, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, StoreError};
 
 /// This many runs are read to find those of several skipped times that have run since.
@@ -110,17 +110,20 @@ impl<'a> Reader<'a> {
             Vec::from_iter(found.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))));
         runs.extend(found.runs.into_values());
         let mut families = history::families(runs, &Today(&self.ledger));
-        self.add_dates(families.iter_mut().flat_map(|family| &mut family.occurrences));
+        let mut roots = BTreeMap::new();
+        for family in &mut families {
+            let found_by = family.found_by();
+            for it in &mut family.occurrences {
+                let root = roots.entry(self.ledger.root_of(it.job_id)).or_insert_with_key(|root| self.ledger.job(*root).map(Box::new));
+                it.date = root.as_ref().map(|root| self.date(root, it, found_by));
+            }
+        }
         Ok(families)
     }
 
-    fn add_dates<'o>(&self, occurrences: impl IntoIterator<Item = &'o mut Occurrence>) {
-        let mut roots = BTreeMap::new();
-        for it in occurrences {
-            let root = roots.entry(self.ledger.root_of(it.job_id)).or_insert_with_key(|root| self.ledger.job(*root).map(Box::new));
-            let due = Due { at: it.due_at, moved_from: it.moved_from };
-            it.date = root.as_ref().map(|root| LocalClock::of(&root.spec).date(self.ledger.origin_of(root, due)));
-        }
+    fn date(&self, root: &Job, it: &Occurrence, found_by: Option<RunId>) -> Date {
+        let origin = self.ledger.origin_of(root, Due { at: it.due_at, moved_from: it.moved_from });
+        self.ledger.clock_of(root, it.due_at, found_by).date(origin)
     }
 
     pub fn add_stored(&self, found: &mut Found, rows: Vec<Run>) {
@@ -164,7 +167,7 @@ impl<'a> Reader<'a> {
         }
         skipped.count = skipped.count.saturating_sub(repaired.len() as u64);
         skipped.first_due_at.take_if(|first| *first == skipped.due_at);
-        self.add_dates([&mut skipped]);
+        skipped.date = self.ledger.job(root).map(|root| self.date(&root, &skipped, None));
         Ok((skipped.count > 0).then_some(skipped))
     }
 }

@@ -12,7 +12,7 @@ use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction, Unfit};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
+use chrono_flow_model::{Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, UnixMs};
 
 use super::flows::refusals::{Subject, names, refusal};
 
@@ -56,7 +56,15 @@ impl OccurrencesApi for EngineHandle {
         let family = reader.family_with(run).await?;
         let (row, root) = family.run(run).zip(family.occurrences.first()).ok_or(EngineError::NoSuchRun)?;
         if reader.ledger.has_repaired(&request) {
-            return Ok(RepairPlan { run, root: root.clone(), command: None, selected: Vec::new(), stale: Vec::new(), paused: Vec::new() });
+            return Ok(RepairPlan {
+                run,
+                root: root.clone(),
+                command: None,
+                selected: Vec::new(),
+                stale: Vec::new(),
+                paused: Vec::new(),
+                reused: Vec::new(),
+            });
         }
 
         let overtaken = self.inner.overtaken(root.job_id, root.due_at).await?;
@@ -67,7 +75,7 @@ impl OccurrencesApi for EngineHandle {
     }
 
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
-        let RepairPlan { run, root, command, stale, paused, .. } = plan;
+        let RepairPlan { run, root, command, stale, paused, reused, .. } = plan;
         let flow_id = command.as_ref().map(|repair| repair.flow).or(root.flow_id).unwrap_or(run);
         if let Some(repair) = command {
             let step = names(&self.inner.shared.current(), repair.action.job()).pop().unwrap_or_default();
@@ -90,7 +98,7 @@ impl OccurrencesApi for EngineHandle {
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };
-        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused })
+        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused })
     }
 }
 
@@ -126,8 +134,12 @@ impl EngineState {
             Ok::<_, EngineError>((own, self.overtaken(root, flow.scheduled_at).await?))
         };
         let (own, overtaken) = tokio::time::timeout(HISTORY_WAIT, reading).await.ok().and_then(Result::ok).unwrap_or_default();
-        let done = own.filter(|it| it.result == OccurrenceResult::Done && it.flow_id != Some(flow.id) && !reader.ledger.has_made(&request));
-        if let Some(done) = done {
+        let later = own.filter(|it| it.flow_id != Some(flow.id) && !reader.ledger.has_made(&request));
+        if let Some(undone) = later.as_ref().filter(|it| it.result.is_undone() && flow.state == RunState::Succeeded) {
+            let cause = format!("this flow has succeeded, but a later repair of its time has not: run {}", undone.run_id);
+            return Err(FlowError::new("not_resumable", cause, "Resume that run").into());
+        }
+        if let Some(done) = later.filter(|it| it.result == OccurrenceResult::Done) {
             let cause = format!("a later repair has done the work for this time, in run {}", done.run_id);
             return Err(FlowError::new("not_resumable", cause, "To do it once more: chrono-flow run repeat RUN").into());
         }
@@ -150,7 +162,7 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
             "A backfill runs them: chrono-flow job backfill JOB",
         ),
         Objection::JobDeleted => {
-            FlowError::new("job_deleted", "the job of this work was deleted", "Create it again, and backfill the time")
+            FlowError::new("job_deleted", "the job of this work, or its root, was deleted", "Create it again, and backfill the time")
         }
         Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
@@ -191,6 +203,12 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
         Objection::IsPart => {
             FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
         }
+        Objection::Drained(step, worker) => FlowError::new(
+            "worker_drained",
+            format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
+            "Undo the drain, or mark the step as done",
+        )
+        .about(vec![step]),
         Objection::MayStillRun(worker) => {
             let cause = format!("the command may still be running on {worker}, which does not respond");
             FlowError::new("may_still_run", cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")

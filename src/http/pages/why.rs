@@ -10,6 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{self, Query};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
+use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::{JobId, RunState};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui as ui;
@@ -49,7 +50,12 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     let asked = WhyPage { job: &job.spec.name, at, names: &names, id: Some(job.id), ..WhyPage::default() };
     // Without a time, explains the latest run.
     let past = RunFilter { job: Some(job.id), until: Some(visit.now() + 1), ..RunFilter::default() };
-    let newest = if at.is_empty() { visit.runs(&past, 1).await?.first().map(|run| run.scheduled_at) } else { None };
+    let mut newest = if at.is_empty() { visit.runs(&past, 1).await?.first().map(|run| run.scheduled_at) } else { None };
+    // A step has no run if its root was skipped.
+    if at.is_empty() && !job.spec.after.is_empty() {
+        let last = OccurrenceQuery { job: Some(job.id), limit: 1, ..OccurrenceQuery::default() };
+        newest = newest.max(visit.context.engine.occurrences(last).await?.occurrences.first().map(|it| it.due_at));
+    }
     let instant = if at.is_empty() { Ok(newest.unwrap_or(visit.now())) } else { query::instant(at, &visit.clock.present()) };
     let instant = match instant {
         Ok(instant) => instant,

@@ -8,6 +8,7 @@ use chrono_flow_api::views::calendars::{BackfillOffer, exceptions};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::input::times;
 use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
+use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::schedule::{Agenda, Entry};
 use chrono_flow_model::text::shell::operand;
@@ -122,7 +123,9 @@ pub fn explain_days(facts: &Facts, explanation: &mut Explanation) {
 fn explain_backfill(explanation: &mut Explanation, run: &Run) {
     let deed = match run.started_at {
         None => "has a run for this time",
-        start if explanation.run.as_ref().is_some_and(|repair| repair.started_at > start) => "had started it before that",
+        start if explanation.run.as_ref().is_some_and(|repair| is_repair(repair) && repair.finished_at.or(repair.started_at) > start) => {
+            "had started it before that"
+        }
         _ => "started it later",
     };
     explanation.answer += &format!(" A backfill {deed}. {}", ending::sentence(run));

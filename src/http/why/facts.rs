@@ -38,6 +38,8 @@ pub struct Facts {
     pub occurrences: Vec<Occurrence>,
     /// The flow of the instant, as the caller may see it.
     pub flow: Option<Flow>,
+    /// That of the last backfill for the instant.
+    pub backfilled_flow: Option<Flow>,
     /// The last flow of a root before the instant.
     pub earlier_flow: Option<Flow>,
     /// For a step: the name of its root and the facts about it, if the caller may see it.

@@ -29,7 +29,10 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     let has_work_left = verdict.has_work_left() && verdict != Verdict::new(OccurrenceResult::Excused, Cause::Superseded);
     // Times that were skipped together take a backfill.
     let can_repair = has_work_left && !is_open && run.skipped_count.is_none() && facts.present.is_some() && facts.at <= facts.now;
-    if facts.flow.as_ref().is_some_and(|flow| is_worth_resuming(flow, &facts.occurrences)) {
+    // The flow that counts knows best which work is left.
+    let counting = facts.backfilled_flow.as_ref().filter(|flow| facts.occurrence().is_some_and(|it| it.flow_id == Some(flow.id)));
+    let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
+    if let Some((_, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
         explanation.advice.push(format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id));
     } else if can_repair {
         let culprit = facts.occurrences.first().and_then(|root| root.step.as_ref()?.job_name.as_deref());

@@ -129,7 +129,7 @@ impl Ledger {
             effective_from: missed_up_to.map_or(head.effective_from, |up_to| head.effective_from.max(up_to)),
             ..head
         };
-        self.keep_day(&old, Some(&definition.text));
+        self.keep_day(write.at, &old, Some(&definition.text));
         let incidents = self.incidents_of(id);
         self.enter(turn, &head, &definition.text, &write.author);
         self.resolve_ended(write.at, incidents);
@@ -202,7 +202,13 @@ impl Ledger {
         let (id, hash) = (job.head().id, name_hash(job.head().name));
         self.configured_bytes += job.bytes() as u64;
         self.jobs_bytes += job.bytes() as u64;
+        let parents = Vec::from_iter(self.parents_of(id));
         self.index_ties(id, Some(&job));
+        if self.level() >= OCCURRENCES && self.parents_of(id).any(|parent| parents.contains(&parent)) {
+            self.work.joined.extend(self.joined_at(id).map(|since| (id, since)));
+        } else if self.work.joined.contains_key(&id) {
+            self.work.joined.remove(&id);
+        }
         let old_hash = self.jobs.insert(id, job).map(|old| self.uncount(&old));
         if old_hash != Some(hash) {
             old_hash.and_then(|old_hash| self.names.remove(&(old_hash, id)));
@@ -233,7 +239,8 @@ impl Ledger {
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
         self.end_marks(turn, write.at, id);
-        self.keep_day(&old, None);
+        self.keep_day(write.at, &old, None);
+        self.work.joined.remove(&id);
         self.tell_cut_off(write.at, id, None);
         let incidents = self.incidents_of(id);
         let hash = self.uncount(&old);

@@ -30,7 +30,7 @@ pub enum OccurrenceCommand {
         at: UnixMs,
         steps: Vec<(RunId, u32)>,
     },
-    /// For jobs whose repairs have failed: the newest time that is done in the history.
+    /// For jobs whose repairs or manual runs have failed: the newest time that is done in the history.
     NewestDone(Vec<(JobId, Option<UnixMs>)>),
 }
 
@@ -74,6 +74,8 @@ pub struct PastFlow {
     /// The parameters that each step had. They stand in for the values of steps that don't run again.
     pub parameters: BTreeMap<u32, Values>,
     pub moved_from: Option<UnixMs>,
+    /// The last backfill of this time. The work has its day in the zone of that.
+    pub found_by: Option<RunId>,
     pub is_manual: bool,
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::packed::PackedJob;
-use chrono_flow_model::{JobId, UnixMs, Values};
+use chrono_flow_model::{JobId, RunId, UnixMs, Values};
 
 /// An invariant of the ledger that does not hold. `apply` goes on, and the cluster gets a trouble.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,8 @@ pub(crate) struct Round {
     pub ended_in: u64,
     /// The request that brought the flow from the history. It goes into the ids of runs, because the history may have lost rounds.
     pub recalled_by: Option<Uuid>,
+    /// See `PastFlow`.
+    pub found_by: Option<RunId>,
     /// The root as it was, if it was deleted or got another zone. So all steps have the same day.
     pub first_root: Option<PackedJob>,
 }

@@ -65,6 +65,8 @@ pub struct Detail {
     pub parameters: Values,
     pub flow: Option<Membership>,
     pub backfill: Option<RunId>,
+    /// The same, or the backfill whose work a repair does again.
+    pub found_by: Option<RunId>,
     pub moved_from: Option<UnixMs>,
     pub remark: Option<Remark>,
     /// In a reminder: the start of the alarm.
@@ -94,7 +96,16 @@ impl Remark {
 
 impl Detail {
     pub(crate) fn of(verdict: Verdict) -> Detail {
-        Detail { verdict, parameters: Values::new(), flow: None, backfill: None, moved_from: None, remark: None, alarm_since: None }
+        Detail {
+            verdict,
+            parameters: Values::new(),
+            flow: None,
+            backfill: None,
+            found_by: None,
+            moved_from: None,
+            remark: None,
+            alarm_since: None,
+        }
     }
 
     /// The run of a message with all its fields.

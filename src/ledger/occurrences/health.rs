@@ -15,7 +15,7 @@ pub struct Healths {
     /// The newest due time that is done, as long as an older occurrence of the job can still fail.
     #[serde(deserialize_with = "read_map")]
     ahead: OrdMap<JobId, UnixMs>,
-    /// Repairs of these jobs have failed. The history may have a later success that their requests did not see.
+    /// Repairs or manual runs of these jobs have failed. The history may have a later success that their requests did not see.
     #[serde(deserialize_with = "read_map")]
     doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.

@@ -42,6 +42,12 @@ pub(crate) struct WorkState {
     /// The details of the runs in each waiting message, in their order.
     #[serde(deserialize_with = "read_map")]
     pub details: OrdMap<(Uuid, u32), (JobId, RunId, Arc<Detail>)>,
+    /// The earlier zones of each job, by the time of their change.
+    #[serde(deserialize_with = "read_map")]
+    pub zones: OrdMap<(JobId, UnixMs), Box<str>>,
+    /// The time since which a step has had its parents, if that is before its revision.
+    #[serde(deserialize_with = "read_map")]
+    pub joined: OrdMap<JobId, UnixMs>,
     /// The last invariant that did not hold.
     pub broken: Option<(UnixMs, Box<str>)>,
 }

@@ -33,6 +33,11 @@ impl Needed {
         self.results.get(&job)?.iter().rfind(|(times, ..)| times.contains(due)).map(|(.., verdict)| *verdict)
     }
 
+    /// The times that have a result here.
+    pub fn times(&self, job: JobId) -> impl Iterator<Item = UnixMs> {
+        self.results.get(&job).into_iter().flatten().flat_map(|(times, ..)| [times.first, times.last])
+    }
+
     /// None until the leader has looked it up.
     pub fn awaited(&self, run: RunId, job: JobId) -> Option<Awaited> {
         let (_, found) = self.awaited.get(&run)?.iter().find(|(of, _)| *of == job)?;

@@ -149,6 +149,8 @@ impl JobHealth {
             self.done = Some(due - 1);
         }
         match self.undone.binary_search_by_key(&due, |it| it.times.last) {
+            // A repair that leaves the work out does not end its failure.
+            Ok(place) if self.undone[place].verdict.concern() == Concern::Failure && new.verdict.concern() != Concern::Failure => {}
             Ok(place) => self.undone[place] = Undone { times: self.undone[place].times, ..new },
             Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => {}
             Err(place) => self.undone.insert(place, new),

@@ -34,6 +34,11 @@ impl Family {
         self.occurrences.iter().find(|occurrence| occurrence.job_id == job)
     }
 
+    /// The last backfill of this time.
+    pub fn found_by(&self) -> Option<RunId> {
+        self.runs.iter().filter_map(|run| run.backfill_id).max()
+    }
+
     pub fn run(&self, id: RunId) -> Option<&Run> {
         self.runs.iter().find(|run| run.id == id)
     }
@@ -55,7 +60,15 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let family = |(id, mut runs): (FamilyId, Vec<(RunId, Run)>)| {
         runs.sort_by_key(|(line, run)| (*line, round_of(run), run.attempt));
         let lines = runs.chunk_by(|one, other| one.0 == other.0).map(|line| Line::of(line.iter().map(|(_, run)| run).collect()));
-        let occurrences = lines.max_by_key(Line::rank).map(|line| line.occurrences(id, edges)).unwrap_or_default();
+        let mut lines = Vec::from_iter(lines);
+        lines.sort_by_key(Line::rank);
+        let mut occurrences = lines.pop().map(|line| line.occurrences(id, edges)).unwrap_or_default();
+        // A step that has left the flow keeps the work that it did.
+        for earlier in lines.iter().rev().flat_map(|line| line.occurrences(id, edges)).filter(|it| it.result.has_run()) {
+            if occurrences.iter().all(|it| it.job_id != earlier.job_id) {
+                occurrences.push(earlier);
+            }
+        }
         Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() }
     };
     families.into_iter().map(family).collect()
@@ -237,7 +250,12 @@ impl<'a> Line<'a> {
             is_manual: false,
             is_partial: false,
             is_repaired: own().any(|run| is_repair(run)),
-            parameters: run.parameters.clone(),
+            // A mark gets no values, but the try before it had them.
+            parameters: own()
+                .rfind(|it| run.trigger == Trigger::MarkDone && Some(it.id) == run.retry_of)
+                .unwrap_or(&run)
+                .parameters
+                .clone(),
             started_at: last().filter_map(|run| run.started_at).min(),
             finished_at: last().filter_map(|run| run.finished_at).max().filter(|_| verdict != Verdict::OPEN),
             count: run.skipped_count.unwrap_or(1),

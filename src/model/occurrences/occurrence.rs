@@ -21,7 +21,7 @@ pub struct Occurrence {
     pub due_at: UnixMs,
     /// If a calendar has moved it to `due_at`: its time by the schedule.
     pub moved_from: Option<UnixMs>,
-    /// The day that the work is for, as in `CHRONO_FLOW_DATE`, by today's zone of the job or its root. null: the job was deleted.
+    /// The day that the work is for, as in `CHRONO_FLOW_DATE`. null: the job was deleted.
     pub date: Option<Date>,
     /// The result.
     pub result: OccurrenceResult,

@@ -32,4 +32,6 @@ pub struct Repaired {
     pub stale: Vec<String>,
     /// The selected steps that are paused, and so are skipped.
     pub paused: Vec<String>,
+    /// The parameters of later steps that keep their old values, unless a repeated step writes them anew.
+    pub reused: Vec<String>,
 }

@@ -77,6 +77,10 @@ impl LocalClock {
         LocalClock(named.or_else(|| Zone::named(&spec.time_zone)).unwrap_or_else(Zone::utc))
     }
 
+    pub fn named(zone: &str) -> Option<LocalClock> {
+        Zone::named(zone).map(LocalClock)
+    }
+
     pub fn zone_name(self) -> &'static str {
         self.0.name()
     }

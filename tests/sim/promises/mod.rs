@@ -79,9 +79,7 @@ fn evidence(story: &Story, finding: &Finding) -> String {
     lines.extend(story.calls.iter().filter(|it| it.times.contains(&due) && it.job.is_none_or(is_near)).map(|it| format!("{it:?}")));
     lines.extend(story.commands.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.messages.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")));
-    lines.extend(
-        story.looks[0].occurrences.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")),
-    );
+    lines.extend(story.looks[0].occurrences.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.looks.iter().map(|look| format!("Failures: {:?}", look.failures.get(&job))));
     lines.join("\n")
 }
@@ -108,12 +106,12 @@ fn one_seed_gives_one_story() {
     assert!(format!("{:?}", history(3).0) == format!("{:?}", history(3).0));
 }
 
+/// Each of these has a meeting that only one history in hundreds has.
 #[test]
-fn a_wait_ends_after_a_clock_that_was_ahead() {
-    live(318);
-}
-
-#[test]
-fn health_follows_the_history_after_a_resume_that_could_not_read_it() {
-    live(342);
+fn rare_histories_keep_the_promises() {
+    const SEEDS: &[u64] = &[
+        318, 342, 559, 614, 618, 619, 773, 1078, 1150, 1199, 1219, 1231, 1401, 1502, 1558, 1667, 1703, 1709, 1771, 1927, 2000, 2314, 2335,
+        2680, 2696, 2736, 2842, 2883,
+    ];
+    assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
 }

@@ -190,7 +190,8 @@ impl User<'_> {
         self.job = Some(job);
         let is_with_flow = self.random.chance(50);
         if !is_with_flow || self.sim.witness.ledger.job(job).is_some_and(|job| !job.spec.after.is_empty()) {
-            self.means(Ask::RunAlone, due.0..=due.0 + 10_000);
+            // The clock of the leader gives the due time.
+            self.means(Ask::RunAlone, due.0 - 200..=due.0 + 10_000);
         }
         let me = self.with_key();
         self.send_for_time("POST /jobs/{id}/run", async move |engine| {

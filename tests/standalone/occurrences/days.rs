@@ -118,7 +118,7 @@ fn a_message_names_the_local_day_the_parameters_and_the_description() {
 }
 
 #[test]
-fn the_steps_of_a_flow_keep_their_day_when_the_root_gets_another_zone() {
+fn steps_and_repeats_keep_their_day_when_the_root_gets_another_zone() {
     // These zones never have the same date.
     let site = Site::new(
         "{name: root, time_zone: Pacific/Kiritimati, env: {NOTE: $CHRONO_FLOW_DATE}}
@@ -131,5 +131,11 @@ fn the_steps_of_a_flow_keep_their_day_when_the_root_gets_another_zone() {
     site.patch("root", json!({"time_zone": "Pacific/Pago_Pago"}));
     site.clear("root", "hold");
     site.ends("root", due, "done");
-    assert_eq!([site.notes("root"), site.notes("step")], [[text(&listed["date"])]; 2]);
+    site.repeat("root", due);
+    assert_eq!(site.ends("root", due, "done")["date"], listed["date"]);
+    assert_eq!([site.notes("root"), site.notes("step")], [[text(&listed["date"]); 2]; 2]);
+    let newer = site.run_to("root", "done");
+    assert_ne!(site.notes("step")[2], listed["date"]);
+    site.delete("root");
+    assert_eq!(site.ask("repeat", "step", newer, json!({"only": "step"}), 409)["code"], "job_deleted");
 }

@@ -71,6 +71,9 @@ fn a_drain_excuses_a_part_before_its_turn_but_not_after_its_failure() {
     site.admin.send("POST /workers/w1/drain", Value::Null, 204);
     site.resume("dump", due);
     site.ends("dump", due, "failed");
+    assert_eq!(site.ask("repeat", "dump", due, json!({}), 409)["code"], "worker_drained");
+    site.ask("resume", "dump", due, json!({"from": "dump"}), 202);
+    site.ends("dump", due, "failed");
     assert_eq!(site.started("pack"), NEVER);
     site.hears("ops", &["dump failure"]);
 

@@ -262,6 +262,7 @@ fn why_gives_the_result_of_a_backfill_from_before_the_job() {
     let why = site.why("a/bill", day);
     assert_has(&why["answer"], "The result for this time is `failed`");
     assert_has(&why["advice"], "The folder `a` is paused");
+    assert_has(&why["advice"], "run resume");
 }
 
 #[test]
@@ -286,4 +287,23 @@ fn a_failed_repair_opens_no_alarm_of_a_step_that_has_a_later_success() {
     site.repeat("a/bill", older);
     site.ends("a/bill", older, "failed");
     assert_eq!(site.metric("a/pay", "failures"), Some(0.0));
+}
+
+#[test]
+fn a_partial_repeat_names_the_values_that_may_outlive_their_writer() {
+    let site = Site::new("{name: a}\n{name: b, after: [a]}\n{name: c, after: [b], parameters: {SKIP: '0', WHO: ann}}");
+    site.set_values("b", "SKIP=1");
+    let due = site.run_to("a", "done");
+    assert_eq!(site.ask("repeat", "a", due, json!({"from": "b"}), 202)["reused"], json!(["SKIP"]));
+}
+
+#[test]
+fn the_resume_of_a_success_names_the_repeat_that_has_failed() {
+    let site = Site::new(FLOW);
+    let due = site.run_to("a/bill", "done");
+    let resume = format!("POST /runs/{}/resume", site.run_id("a/bill", due));
+    site.set("a/pay", "fail");
+    site.repeat("a/bill", due);
+    site.ends("a/bill", due, "failed");
+    assert_has(site.admin.send(&resume, json!({}), 409), &site.run_id("a/bill", due));
 }

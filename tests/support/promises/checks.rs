@@ -104,7 +104,10 @@ impl<'a> Checks<'a> {
         let zones = truth.flow(job).filter(|it| *it == root || is_orphan).flat_map(|it| truth.specs(it));
         let knows_day = zones.map(|spec| date(spec["time_zone"].as_str().unwrap_or("UTC"))).any(|date| date == command.date);
         self.demand(knows_day, RightDay, work, "a command got the wrong date");
-        self.needs(command, time);
+        // An edit of the calendar can change the time of merged fires after the wait has ended.
+        if truth.tries(job, due).first().is_some_and(|first| first.moved_from == command.moved_from) {
+            self.needs(command, time);
+        }
     }
 
     fn needs(&mut self, command: &Command, time: Ms) {
@@ -115,8 +118,14 @@ impl<'a> Checks<'a> {
         });
         for needed in of_versions.reduce(|one, other| &one & &other).unwrap_or_default() {
             let mut earlier = self.shown_of(needed);
-            earlier.retain(|it| !it.is_manual && it.moved_from.unwrap_or(it.due) <= time);
+            earlier.retain(|it| !it.is_manual);
             earlier.sort_by_key(|it| -it.moved_from.unwrap_or(it.due));
+            let later = Vec::from_iter(earlier.extract_if(.., |it| it.moved_from.unwrap_or(it.due) > time));
+            // A calendar can merge a fire into the next run.
+            if earlier.first().is_some_and(|it| it.cause == "superseded") {
+                let next = later.into_iter().rfind(|it| it.cause != "superseded");
+                earlier.splice(..0, next.filter(|it| truth.is_done(needed, it.due, Proof::By(command.started))));
+            }
             let is_done = |it: &Shown| truth.is_done(needed, it.due, Proof::By(command.started));
             // A repair hides whether the time was passed over before.
             let is_passed =
@@ -158,14 +167,15 @@ impl<'a> Checks<'a> {
     }
 
     /// Each target must have had an open alarm at some time in `span`. One about another job of the flow may name the cause.
-    fn demand_told(&mut self, work @ (job, _): (i64, Ms), event: &str, span: RangeInclusive<Ms>, text: &'static str) {
+    fn demand_told(&mut self, work @ (job, due): (i64, Ms), event: &str, span: RangeInclusive<Ms>, text: &'static str) {
         let truth = self.truth;
         for target in truth.targets(job, event) {
             let has_heard = truth.flow(job).any(|about| {
                 let heard = truth.story.messages.iter().rev().filter(|it| it.job == about && it.target == *target);
                 heard.take_while(|it| it.event != "recovery" || it.at >= *span.start()).any(|it| is_problem(it) && it.at <= *span.end())
             });
-            let root = truth.root(job);
+            let started = truth.story.calls.iter().find(|call| call.ask == Ask::RunAlone && call.times == (due..=due));
+            let root = started.and_then(|call| call.job).unwrap_or(truth.root(job));
             let root_waits = event == "missed" && truth.after_failures(root) > 1 && job != root;
             let is_left_to_root = root_waits && truth.rules(root, "to").any(|to| list(to).iter().any(|it| it == target));
             self.demand(has_heard || is_left_to_root, NotDoneIsTold, work, text);
@@ -181,7 +191,7 @@ impl<'a> Checks<'a> {
             return self.demand(self.is_green(job, due, proof), GreenMeansDone, work, "it is shown as done, and is not");
         }
         self.demand(!["open", "unknown"].contains(&&*shown.result), OneAnswer, work, "work that has ended has no result");
-        if !shown.is_repaired {
+        if !shown.is_repaired && !shown.is_range {
             let has_failed = covered().any(|step| truth.failed_at(step, due).is_some());
             self.demand(!has_failed || shown.result == "failed", OneAnswer, work, "a command failed for good, and the result hides it");
         }

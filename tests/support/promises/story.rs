@@ -115,6 +115,8 @@ pub struct Shown {
     pub cause: String,
     pub is_manual: bool,
     pub is_repaired: bool,
+    /// It stands for some of the times up to `due`.
+    pub is_range: bool,
 }
 
 impl Shown {
@@ -128,6 +130,7 @@ impl Shown {
             cause: json["cause"].as_str().unwrap_or_default().into(),
             is_manual: json["is_manual"] == true,
             is_repaired: json["is_repaired"] == true,
+            is_range: json["first_due_at"].is_string(),
         }
     }
 }
@@ -135,4 +138,11 @@ impl Shown {
 /// Reads a time in RFC 3339.
 pub fn ms(text: &str) -> Ms {
     text.parse::<jiff::Timestamp>().expect("a time").as_millisecond()
+}
+
+impl Command {
+    /// Whether both are parts of a fan-out, and not tries of the same work.
+    pub fn is_beside(&self, other: &Command) -> bool {
+        self.shard.zip(other.shard).is_some_and(|(one, other)| one != other)
+    }
 }

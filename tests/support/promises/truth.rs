@@ -95,9 +95,12 @@ impl<'a> Truth<'a> {
             return true;
         }
         let tries = self.tries(job, due);
+        let is_begun_anew = |it: &Command, at: Ms| {
+            self.tries(self.root(job), due).iter().any(|root| root.flow != it.flow && (it.ended..at).contains(&root.started))
+        };
         let counts = |it: &Command| match proof {
             Proof::By(at) => it.ended <= at,
-            Proof::Certain(at) => it.ended <= at && !it.was_given_up,
+            Proof::Certain(at) => it.ended <= at && !it.was_given_up && !is_begun_anew(it, at),
             Proof::Last => !tries.iter().any(|later| later.started > it.ended && later.shard == it.shard && later.flow == it.flow),
         };
         let is_success = |it: &&Command| it.end == End::Succeeded && counts(it);
@@ -134,7 +137,8 @@ impl<'a> Truth<'a> {
             self.edges[&step].iter().all(|(parent, on)| *on != "success" || start(*parent) <= start(step))
                 || self.is_asked(&[Ask::RedoOnly, Ask::MarkDone], job, due)
         };
-        let mut needed = joined.into_iter().filter(|step| *step != job && self.is_needed(*step));
+        let is_begun = |step: i64| matches!(proof, Proof::Certain(_)) && !self.tries(step, due).is_empty();
+        let mut needed = joined.into_iter().filter(|step| *step != job && (self.is_needed(*step) || is_begun(*step)));
         needed.all(|step| self.has_succeeded(step, due, proof) && (proof != Proof::Last || is_fresh(step)))
     }
 
@@ -142,7 +146,7 @@ impl<'a> Truth<'a> {
     pub fn failed_at(&self, job: i64, due: Ms) -> Option<Ms> {
         let tries = self.tries(job, due);
         let is_last =
-            |it: &Command| tries.iter().all(|other| other.shard != it.shard || other.end != End::Succeeded && other.started <= it.started);
+            |it: &Command| tries.iter().all(|other| other.is_beside(it) || other.end != End::Succeeded && other.started <= it.started);
         tries.iter().find(|it| it.end == End::Failed && !it.was_given_up && is_last(it)).map(|it| it.ended)
     }
 

@@ -80,6 +80,9 @@ pub fn start(api: &Api, screen: &Screen, command: &JobBackfill) -> Outcome {
     if command.dry_run || preview.total == 0 && is_for_people {
         return answer.show(screen, |preview: BackfillPreview| match preview.total {
             _ if !is_for_people => preview.instants.iter().try_for_each(|at| screen.line(at)),
+            0 if preview.due > 0 && command.only == Only::Failed => {
+                screen.line("there is nothing to run. `--only missing` takes the times of which nothing ran, such as skipped ones")
+            }
             0 if preview.due > 0 => {
                 screen.line("there is nothing to run. `--only failed` repeats failures, and `--only all` runs these times again")
             }

@@ -11,7 +11,7 @@ pub struct Today<'a>(pub &'a Ledger);
 
 impl Edges for Today<'_> {
     fn has_parents(&self, job: JobId) -> bool {
-        self.0.parents_of(job).next().is_some()
+        self.0.is_step(job)
     }
 
     fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep> {

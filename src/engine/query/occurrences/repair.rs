@@ -21,6 +21,7 @@ pub struct RepairPlan {
     pub selected: Vec<String>,
     pub stale: Vec<String>,
     pub paused: Vec<String>,
+    pub reused: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -42,6 +43,8 @@ pub enum Objection {
     DoneAlready(Vec<String>),
     IsPart,
     MayStillRun(WorkerId),
+    /// A step, and the worker on which its part has failed.
+    Drained(String, WorkerId),
 }
 
 pub struct Planner<'a> {
@@ -84,6 +87,8 @@ impl Planner<'_> {
         let kept = self.ledger.group(id);
         let flow = match (kept, counting) {
             (Some(kept), _) => Group::clone(kept),
+            // Its zone and its calendar gave the day.
+            (None, _) if !self.ledger.has_job(root.job_id) => return Err(Objection::JobDeleted),
             (None, Some(_)) => self.recorded_flow(id)?,
             (None, None) => self.new_flow(&action)?,
         };
@@ -94,6 +99,8 @@ impl Planner<'_> {
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
         if let RepairAction::MarkDone { job, values, .. } = &action {
             self.check_values(&flow, &selections, past.as_ref(), *job, values)?;
+        } else {
+            flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;
         }
 
         let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
@@ -109,6 +116,7 @@ impl Planner<'_> {
             root: root.clone(),
             selected: names(&|_, selection| selection.is_selected()),
             stale,
+            reused: past.iter().flat_map(|past| self.reused(past, &selections)).collect(),
             paused: names(&|step, selection| {
                 selection.is_selected() && step.job != root.job_id && !is_marked(step) && self.is_paused(step.job)
             }),
@@ -169,6 +177,26 @@ impl Planner<'_> {
         lost.filter_map(|it| it.worker_id.clone()).find(is_silent).map_or(Ok(()), |worker| Err(Objection::MayStillRun(worker)))
     }
 
+    /// A repeat would leave out a drained worker, and so be done without the part that has failed there.
+    fn check_workers(&self, step: &Member) -> Result<(), Objection> {
+        let parts = self.counted(step.job).into_iter().flat_map(|whole| parts_of(whole, &self.family.runs).into_values());
+        let mut workers = parts.filter(|part| part.state.is_failure()).filter_map(|part| part.flow.as_ref()?.worker.clone());
+        workers.find(|worker| self.ledger.is_drained(worker)).map_or(Ok(()), |worker| Err(Objection::Drained(self.name(step), worker)))
+    }
+
+    /// The values from the history that a step gets unless a repeated step writes them anew. The history does not say who wrote them.
+    fn reused(&self, past: &PastFlow, selections: &[Selection]) -> Vec<String> {
+        let is_selected = |step: u32| selections.get(step as usize).is_some_and(|it| it.is_selected());
+        let mut names = BTreeSet::new();
+        for (number, values) in past.parameters.iter().filter(|(number, _)| is_selected(**number)) {
+            let step = &past.steps.members[*number as usize];
+            let defaults = self.declared(step.job);
+            let written = values.iter().filter(|(name, value)| defaults.get(*name).and_then(Option::as_ref) != Some(value));
+            names.extend(written.filter(|_| step.after.iter().any(|edge| is_selected(edge.step))).map(|(name, _)| name.clone()));
+        }
+        Vec::from_iter(names)
+    }
+
     /// A flow for an occurrence that has none, or that runs anew as a whole.
     fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
@@ -195,7 +223,9 @@ impl Planner<'_> {
             let state = if run.state == RunState::Succeeded && !self.is_done(run.job_id) { RunState::Cancelled } else { run.state };
             member_of(run, End { state, ..end_of(run) })
         };
-        let steps = Vec::from_iter(self.family.occurrences.iter().filter_map(|it| self.counted(it.job_id)).map(step));
+        let steps = Vec::from_iter(
+            self.family.occurrences.iter().filter(|it| it.flow_id == Some(id)).filter_map(|it| self.counted(it.job_id)).map(step),
+        );
         if root.flow.as_ref().is_none_or(|place| place.steps as usize != steps.len()) {
             return Err(Objection::StepsUnknown);
         }
@@ -223,7 +253,14 @@ impl Planner<'_> {
 
     fn past(&self, flow: &Group, selections: &[Selection], action: &RepairAction) -> Result<PastFlow, Objection> {
         let Occurrence { moved_from, is_manual, .. } = *self.root;
-        let mut past = PastFlow { steps: flow.clone(), parts: BTreeMap::new(), parameters: BTreeMap::new(), moved_from, is_manual };
+        let mut past = PastFlow {
+            steps: flow.clone(),
+            parts: BTreeMap::new(),
+            parameters: BTreeMap::new(),
+            moved_from,
+            found_by: self.family.found_by(),
+            is_manual,
+        };
         // The values of the steps that don't run again went with the flow.
         let has_lost_values = flow.members.iter().zip(selections).any(|(step, it)| step.has_succeeded() && !it.is_selected());
         for ((step, selection), number) in flow.members.iter().zip(selections).zip(0..) {

@@ -125,6 +125,9 @@ async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
     let is_own = |number: u32| steps.get(number as usize).is_some_and(|step| step.job_id == Some(id));
     facts.has_later_steps = steps.iter().flat_map(|step| &step.after).any(|edge| is_own(edge.step));
     facts.deleted_links = context.engine.deleted_links(id);
+    if let Some(run) = facts.backfilled().filter(|run| run.flow.is_some()).map(|run| run.id) {
+        facts.backfilled_flow = context.engine.flow(run).await.ok().flatten();
+    }
     let member = facts.run().or_else(|| facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part() && !run.is_backfill()));
     if let Some(member) = member.filter(|run| run.flow.is_some()).map(|run| run.id) {
         facts.flow = context.engine.flow(member).await.ok().flatten();

@@ -4,12 +4,30 @@ use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABLE};
 use chrono_flow_model::level::OCCURRENCES;
-
 use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
-use chrono_flow_model::{Job, JobSpec, SpecText, UnixMs, Values, WhenClosed};
+use chrono_flow_model::{Job, JobId, RunId, SpecText, UnixMs, Values, WhenClosed};
+
+/// A job keeps this many earlier zones.
+const ZONES_MAX: usize = 8;
 
 #[doc(hidden)]
 impl Ledger {
+    /// The zones that a job has given up after this time, the oldest first.
+    pub fn zones_since(&self, job: JobId, at: UnixMs) -> impl DoubleEndedIterator<Item = (UnixMs, &str)> {
+        self.work.zones.range((job, at + 1)..=(job, UnixMs::MAX)).map(|((_, until), zone)| (*until, &**zone))
+    }
+
+    /// The clock for the work of a root: that of its due time, or that by which a backfill has found this time.
+    pub fn clock_of(&self, root: &Job, due: UnixMs, backfill: Option<RunId>) -> LocalClock {
+        let earlier = self.zones_since(root.id, backfill.map_or(due, RunId::instant)).next();
+        earlier.and_then(|(_, zone)| LocalClock::named(zone)).unwrap_or_else(|| LocalClock::of(&root.spec))
+    }
+
+    /// The backfill that has found the time of a run, or of the work that it repairs.
+    pub(crate) fn found_by(&self, run: RunId, flow: Option<RunId>) -> Option<RunId> {
+        self.backfill_of(run).or_else(|| self.backfill_of(flow?)).or_else(|| self.flows.rounds.get(&flow?)?.found_by)
+    }
+
     /// The latest time by the schedule that the work of a root for this due time stands for.
     pub fn origin_of(&self, root: &Job, mut due: Due) -> UnixMs {
         due.moved_from = due.moved_from.or_else(|| Some(self.calendars.marks.get(&root.id)?.moves_to.get(&due.at)?.from));
@@ -36,15 +54,21 @@ impl Ledger {
         of_flow.or_else(|| self.jobs.get(&self.root_of(run.job)))
     }
 
-    /// A job is being deleted, or gets this new text. The steps and parts of its flows keep their day.
-    pub(crate) fn keep_day(&mut self, root: &PackedJob, new: Option<&SpecText>) {
+    /// A job is being deleted, or gets this new text. Its earlier work keeps its day, and so do the flows that are planned.
+    pub(crate) fn keep_day(&mut self, at: UnixMs, root: &PackedJob, new: Option<&SpecText>) {
         let job = root.head().id;
-        let may_have_flows = self.ties(job).is_some() || self.children_of(job).next().is_some() || self.flows.open_of(job).next().is_some();
-        let is_same_zone = |new: JobSpec| new.time_zone == root.unpack().spec.time_zone;
-        if self.level() < OCCURRENCES || !may_have_flows || new.is_some_and(|new| new.read().is_ok_and(is_same_zone)) {
+        let zone = LocalClock::of(&root.unpack().spec).zone_name();
+        if self.level() < OCCURRENCES || new.is_some_and(|new| new.read().is_ok_and(|new| LocalClock::of(&new).zone_name() == zone)) {
             return;
         }
-        let Some(first) = self.jobs.get(&self.root_of(job)).cloned() else { return };
+        self.work.zones.entry((job, at)).or_insert_with(|| zone.into());
+        let kept = if new.is_some() { ZONES_MAX } else { 0 };
+        for until in Vec::from_iter(self.zones_since(job, UnixMs::MIN).rev().skip(kept).map(|(until, _)| until)) {
+            self.work.zones.remove(&(job, until));
+        }
+
+        let may_have_flows = self.ties(job).is_some() || self.children_of(job).next().is_some() || self.flows.open_of(job).next().is_some();
+        let Some(first) = self.jobs.get(&self.root_of(job)).filter(|_| may_have_flows).cloned() else { return };
         let flows = self.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);
         for flow in Vec::from_iter(flows) {
             self.flows.round_mut(flow).first_root.get_or_insert_with(|| first.clone());
@@ -53,15 +77,14 @@ impl Ledger {
 
     /// None if the worker can tell the day from the job and the due time.
     pub(crate) fn day_variables(&self, run: &OpenRun) -> Option<Values> {
-        let is_step =
-            self.ties(run.job).is_some_and(|ties| !ties.after.is_empty()) || self.membership(run.id).is_some_and(|place| place.step > 0);
+        let is_step = self.is_step(run.job) || self.membership(run.id).is_some_and(|place| place.step > 0);
         let may_move =
             self.calendars.marks.contains_key(&run.job) || run.job(self)?.mentions("when_closed") || self.repeat_of(run.id).is_some();
-        if !is_step && !may_move {
+        if !is_step && !may_move && self.zones_since(run.job, run.scheduled_at).next().is_none() {
             return None;
         }
         let (root, origin) = self.day_of(run)?;
-        let clock = LocalClock::of(&root.spec);
+        let clock = self.clock_of(&root, run.scheduled_at, self.found_by(run.id, self.membership(run.id).map(|place| place.id)));
         let mut day =
             Values::from([(DATE_VARIABLE.into(), clock.date(origin).to_string()), (TIME_ZONE_VARIABLE.into(), clock.zone_name().into())]);
         day.extend((origin != run.scheduled_at).then(|| (MOVED_FROM_VARIABLE.into(), origin.to_string())));

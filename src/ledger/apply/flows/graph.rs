@@ -88,10 +88,14 @@ impl Ledger {
         std::iter::successors(Some(job), |job| self.parents_of(*job).next()).take(limits::STEPS_MAX + 1).last().unwrap_or(job)
     }
 
+    /// A step has been in its flow since this time, or longer.
+    pub(crate) fn joined_at(&self, step: JobId) -> Option<UnixMs> {
+        self.work.joined.get(&step).copied().or_else(|| Some(self.jobs.get(&step)?.head().effective_from))
+    }
+
     /// Whether a run of this job for that time surely had later steps.
     pub(crate) fn had_steps_at(&self, job: JobId, due: UnixMs) -> bool {
-        self.children_of(job).any(|child| self.jobs.get(&child).is_some_and(|child| child.head().effective_from < due))
-            && self.parents_of(job).next().is_none()
+        self.children_of(job).any(|child| self.joined_at(child).is_some_and(|since| since < due)) && self.parents_of(job).next().is_none()
     }
 
     /// The flow that a root would have started at this time, by today's edges. Steps that did not exist yet have no job.
@@ -111,7 +115,15 @@ impl Ledger {
                 fan_out: None,
             }
         };
-        self.in_order(&reached([root], |job| self.children_of(job))).into_iter().map(step).collect()
+        // Nobody can tell whether a step after a deleted one was needed.
+        let has_all_parents = |job: &JobId| self.ties(*job).is_none_or(|ties| ties.parents().all(|parent| self.has_job(parent)));
+        self.in_order(&reached([root], |job| self.children_of(job).filter(has_all_parents))).into_iter().map(step).collect()
+    }
+
+    /// Whether a job has `after`, even if its parents were deleted.
+    #[doc(hidden)]
+    pub fn is_step(&self, job: JobId) -> bool {
+        self.ties(job).is_some_and(|ties| !ties.after.is_empty())
     }
 
     /// The parents that still exist.

@@ -70,7 +70,7 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
         return Alarms(ledger).tell_once(work, event);
     }
     ledger.work.health.fail(work.job(), work.undone());
-    if work.origin != Origin::Live {
+    if work.origin != Origin::Live || work.is_manual {
         ledger.work.health.doubt(work.job());
     }
     Alarms(ledger).raise(work, event);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::{PastFlow, Repair, RepairAction, Reply, Request, Unfit};
-use crate::groups::{Group, GroupId, Round, RoundKind};
+use crate::groups::{Group, GroupId, Member, Round, RoundKind};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -128,9 +128,17 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
         Round { has_run: false, is_overtaken, overtaken_steps: overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
         (Some(ended_at), _) => ledger.stop_keeping(ended_at, id),
-        (None, Some(PastFlow { parts, parameters, moved_from, is_manual, .. })) => {
+        (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
-            round = Round { is_recalled: true, recalled_by: Some(request.id), is_scheduled: !is_manual, parameters, moved_from, ..round };
+            round = Round {
+                is_recalled: true,
+                recalled_by: Some(request.id),
+                is_scheduled: !is_manual,
+                parameters,
+                moved_from,
+                found_by,
+                ..round
+            };
         }
         (None, None) => {}
     }
@@ -147,7 +155,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
         member.reopen(selection == Selection::Anew);
         if selection == Selection::Anew {
             member.values.clear();
-            ledger.flows.groups.remove(&GroupId::of_parts(id, step));
+            forget_parts(ledger, GroupId::of_parts(id, step));
         }
         match &action {
             RepairAction::MarkDone { job, note, values } if *job == member.job => {
@@ -165,4 +173,14 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     }
     ledger.flows.begin(GroupId::of_flow(id), Group { stop: None, ended_at: None, resumes: flow.resumes.saturating_add(1), ..flow });
     turn.unsettle(GroupId::of_flow(id), at);
+}
+
+/// Lets all parts of a step run anew. One that a worker has left undone stays so, even if that worker is drained now.
+fn forget_parts(ledger: &mut Ledger, id: GroupId) {
+    let is_owed = |part: &Arc<Member>| part.worker.is_some() && part.verdict().result.has_run() && !part.has_succeeded();
+    let Some(mut parts) = ledger.flows.groups.remove(&id) else { return };
+    if ledger.level() >= OCCURRENCES && parts.members.iter().any(is_owed) {
+        Arc::make_mut(&mut parts).members.iter_mut().filter(|part| !is_owed(part)).for_each(|part| Arc::make_mut(part).last = None);
+        ledger.flows.groups.insert(id, parts);
+    }
 }

@@ -59,7 +59,7 @@ impl Work {
         let round = ledger.flows.round(id);
         let root = flow.job();
         let is_manual = !ledger.is_of_due_time(id, flow);
-        let lacks_steps = ledger.parents_of(root).next().is_some() || flow.members.len() == 1 && ledger.children_of(root).next().is_some();
+        let lacks_steps = ledger.is_step(root) || flow.members.len() == 1 && ledger.children_of(root).next().is_some();
         let origin = match ledger.backfill_of(id) {
             _ if flow.resumes > 0 => Origin::Repair { is_overtaken: round.is_overtaken || round.overtaken_steps.contains(&member.job) },
             Some(backfill) => Origin::Backfill(backfill),
@@ -119,9 +119,14 @@ impl Work {
             parameters: own.parameters,
             flow: own.flow.map(|place| *place),
             backfill: own.backfill_id,
+            found_by: ledger.found_by(self.source, self.place.map(|(flow, _)| flow)),
             moved_from: own.moved_from,
             ..Detail::of(self.verdict)
         };
+        // The mark of a step gets no values, so it has only defaults.
+        if self.run.trigger == Trigger::MarkDone && self.job() != self.root {
+            detail.parameters.clear();
+        }
         // The run is recorded, or its turn has not come.
         if let (None, Some((id, step))) = (&detail.flow, self.place)
             && let Some(flow) = ledger.group(id)
@@ -175,6 +180,8 @@ impl Ledger {
         self.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).next().is_some()
             || self.waiting_of(root).any(|fire| fire.scheduled_at == due)
             || self.flows.open_of(root).any(|(_, flow)| flow.scheduled_at == due && is_pending(flow))
+            // A manual flow can begin in the middle.
+            || self.flows.open_of(job).any(|(_, flow)| flow.scheduled_at == due)
     }
 
     /// The due time of the oldest open run of a job, or of the oldest open flow of its root.

@@ -84,6 +84,7 @@ impl History {
             succeeded.insert(flow.due_at);
             run.state = as_state(flow);
             run.error = flow.cause.map(|_| flow.text.clone());
+            run.exit_code.take_if(|_| flow.result != OccurrenceResult::Done);
             // The time until a repair is no part of the duration.
             let took_ms = flow.started_at.zip(flow.finished_at).map(|(start, end)| end.since(start));
             run.finished_at = run.started_at.zip(took_ms).map(|(start, ms)| start + ms);
@@ -96,7 +97,18 @@ impl History {
     /// The counts know no repairs. A step that has one is counted by its occurrences, if all are at hand.
     pub fn add_repairs(&mut self, occurrences: &[Occurrence]) {
         let ended = || occurrences.iter().filter(|it| !it.is_manual && it.result != OccurrenceResult::Open);
-        let repaired = BTreeSet::from_iter(ended().filter(|it| it.is_repaired).map(|it| step_of(it.due_at)));
+        let by_time = BTreeMap::from_iter(ended().filter(|it| it.is_repaired).map(|it| (it.due_at, it)));
+        let mut shown = HashSet::new();
+        // One run stands for each repaired time.
+        self.runs.retain_mut(|run| {
+            let Some(it) = by_time.get(&run.scheduled_at).filter(|_| run.skipped_count.is_none()) else { return true };
+            if run.id != it.run_id {
+                let error = it.cause.map(|_| it.text.clone());
+                *run = Run { id: it.run_id, state: as_state(it), reason: None, exit_code: None, retry_of: None, error, ..run.clone() };
+            }
+            shown.insert(it.due_at)
+        });
+        let repaired = BTreeSet::from_iter(by_time.into_keys().map(step_of));
         for (step, fates) in self.counted.iter_mut().flatten().filter(|(step, _)| repaired.contains(step)) {
             let mut anew = Fates { due: fates.due, ..Fates::default() };
             ended().filter(|it| step_of(it.due_at) == *step && it.count == 1).for_each(|it| anew.count(as_state(it), false, 1));

@@ -77,7 +77,7 @@ fn balance(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="balance" {
             h1.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
-            p.lead { "Scheduled runs of the last 24 hours. All times are in " (clock.zone_words()) "." }
+            p.lead { "Scheduled runs of the last 24 hours, without repeats and backfills. All times are in " (clock.zone_words()) "." }
             (super::flow::failures(page.failed_flows, "24 hours", clock))
             (density(page.day, page.marks, clock))
         }

@@ -15,6 +15,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{RepairedSummary, RunSummary};
+use chrono_flow_model::RunId;
 
 pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
@@ -42,12 +43,18 @@ fn look_up(api: &Api, typed: &str) -> Result<String, Failure> {
 }
 
 fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: bool) -> Outcome {
-    let before: Option<Flow> = if wait { waiting::read(api, &format!("/runs/{id}/flow")) } else { None };
+    // An earlier repair may have begun another flow, in which this one goes on.
+    let counting = id.parse().ok().map(RunId).filter(|_| wait).and_then(|run| waiting::occurrence(api, run));
+    let before: Option<Flow> = counting.and_then(|it| waiting::read(api, &format!("/runs/{}/flow", it.run_id)));
     let ask = Ask::send("POST", format!("/runs/{id}/{verb}"), Some(body)).idempotent();
     let answer = api.call(&ask).map_err(Failure::or_server_is_older)?;
-    let RepairedSummary { occurrence, flow_id, stale, paused } = answer.read()?;
+    let RepairedSummary { occurrence, flow_id, stale, paused, reused } = answer.read()?;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
+    }
+    if !reused.is_empty() {
+        let names = reused.join(", ");
+        note(format_args!("warning: unless they are written anew, later steps get the old values of {names}. A whole repeat drops them"));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
