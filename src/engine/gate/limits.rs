@@ -103,7 +103,8 @@ fn free_at_the_latest(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> UnixMs {
 
 /// Whether the occurrence that a run needs may still get done by itself: it is open, or a running backfill has it ahead.
 pub fn is_under_way(ledger: &Ledger, run: &OpenRun, needed: JobId) -> bool {
-    let Some(awaited) = ledger.needed().awaited(run.id, needed) else { return true };
+    // Nobody looks up a job that was deleted.
+    let Some(awaited) = ledger.needed().awaited(run.id, needed) else { return ledger.has_job(needed) };
     let Some(due) = awaited.due else { return false };
     let has_it_ahead = |it: &Backfill| it.state == BackfillState::Running && (it.cursor..it.until).contains(&due);
     ledger.is_open_at(needed, due) || ledger.backfills_of(ledger.root_of(needed)).any(|open| has_it_ahead(&open.progress))
