@@ -68,3 +68,13 @@ fn the_history_corrects_a_trouble_from_level_6() {
     assert_eq!(JobHealth::done_at(UnixMs(2)).with_later(&stored).newest(), None, "a backfill has done it");
     assert_eq!(stored.with_later(&JobHealth::inherited(failure(3), 1)).failures(), 3);
 }
+
+#[test]
+fn many_pauses_of_a_root_hide_no_repair_of_its_step() {
+    let mut health = JobHealth::default();
+    health.fail(failure(0));
+    let verdict = Verdict::new(OccurrenceResult::Missed, Cause::Upstream);
+    (1..100).for_each(|day| health.fail(Undone { times: Times { count: 0, ..Times::one(UnixMs(day)) }, verdict, ..failure(day) }));
+    health.succeed(UnixMs(0), false);
+    assert_eq!((health.failures(), health.missed()), (0, Some(UnixMs(99))));
+}

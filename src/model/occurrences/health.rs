@@ -155,6 +155,9 @@ impl JobHealth {
             Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => {}
             Err(place) => self.undone.insert(place, new),
         }
+        // Entries that stand for no due time must not push out those that do. The newest one keeps the trouble.
+        let newest = self.undone.iter().rfind(|it| it.times.count == 0).map(|it| it.times);
+        self.undone.retain(|it| it.times.count > 0 || Some(it.times) == newest);
         if self.undone.len() > KEPT_MAX {
             self.drop_oldest();
         }

@@ -16,6 +16,8 @@ use crate::runs::verdict::{OccurrenceResult, Verdict};
 /// The edges between today's jobs. They stand in where a root has no flow on record.
 pub trait Edges {
     fn has_parents(&self, job: JobId) -> bool;
+    /// Whether a manual run at this time could have started later steps.
+    fn had_children(&self, job: JobId, at: UnixMs) -> bool;
     /// The flow that a root would have started at this time, with the root first. Empty if it had no later steps.
     fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep>;
 }
@@ -189,12 +191,10 @@ impl<'a> Line<'a> {
     fn occurrences(&self, family: FamilyId, edges: &impl Edges) -> Vec<Occurrence> {
         let Some(first) = self.steps.values().next().copied() else { return Vec::new() };
         let recorded = first.flow.as_ref().map_or(1, |place| place.steps);
-        let mut planned = if recorded == 1 { edges.steps_at(first.job_id, first.scheduled_at) } else { Vec::new() };
+        let Run { job_id: job, scheduled_at: due, .. } = *first;
         let is_manual = matches!(family, FamilyId::Manual(_));
-        let is_partial = is_manual && (!planned.is_empty() || edges.has_parents(first.job_id));
-        if is_manual || first.flow.is_some() {
-            planned.clear();
-        }
+        let is_partial = is_manual && (recorded == 1 && edges.had_children(job, due) || edges.has_parents(job));
+        let planned = if is_manual || first.flow.is_some() { Vec::new() } else { edges.steps_at(job, due) };
 
         let verdicts = self.verdicts(first, recorded, &planned);
         let own = self.steps.iter().filter_map(|(step, run)| {

@@ -1,5 +1,7 @@
 //! Keeps workers away from a restored cluster, until an admin resumes it (PROTOCOL A6).
 
+use std::time::Duration;
+
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
@@ -7,6 +9,10 @@ use chrono_flow_ledger::Command;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_rpc::services::wire::Refusal;
+
+/// The end of a hold waits this long for the troubles in the history.
+const RECALL_WAIT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(20);
 
 impl EngineState {
     /// Must come before any other answer to a worker. A worker that hears a higher ledger number leaves its own ledger (PROTOCOL C7), and a
@@ -33,6 +39,13 @@ impl EngineHandle {
         }
         let not_on_hold = || EngineError::Conflict("the cluster is not on hold".into());
         let backup_at = inner.shared.current().on_hold_since().ok_or_else(not_on_hold)?;
+        // A success that comes before the ledger knows the trouble of its job would send no recovery.
+        let recalled = async {
+            while inner.shared.current().health().is_recalling() {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        _ = tokio::time::timeout(RECALL_WAIT, recalled).await;
         let audit = inner.audited(&requester, "resume_cluster", format!("backup of {backup_at}"));
         // If the ledger refuses it, another copy of the request was first.
         inner.propose_all([Command::Resume { after: None }].into_iter().chain(audit).collect()).await?;

@@ -14,6 +14,11 @@ impl Edges for Today<'_> {
         self.0.is_step(job)
     }
 
+    /// A manual run does not wait for `effective_from`. In doubt it is partial, so that it ends no trouble.
+    fn had_children(&self, job: JobId, at: UnixMs) -> bool {
+        self.0.children_of(job).filter_map(|child| self.0.packed_job(child)).any(|child| child.head().created_at <= at)
+    }
+
     fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep> {
         self.0.steps_at(root, due)
     }

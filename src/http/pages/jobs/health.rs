@@ -57,6 +57,10 @@ impl Edges for NoEdges {
         false
     }
 
+    fn had_children(&self, _: JobId, _: UnixMs) -> bool {
+        false
+    }
+
     fn steps_at(&self, _: JobId, _: UnixMs) -> Vec<JobStep> {
         Vec::new()
     }
