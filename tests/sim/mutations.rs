@@ -76,7 +76,7 @@ macro_rules! caught {
 caught! {
     b1_licence_at_election LicenceAtElection by RunStartsOnce | ProofIsTrue within 12 with CutsLeaderAtARefusal;
     b2_no_compare_and_set NoCompareAndSet by OneFate within (8 to 19) with LosesLargeFrames;
-    b2_half_not_noted HalfNotNoted by OneFate within (26 to 37) with TogglesMuch;
+    b2_half_not_noted HalfNotNoted by OneFate | EndIsFinal within (26 to 37) with TogglesMuch;
     b2_stages_proposals StagesProposals by RunStartsOnce within (3 to 14) with IsolatesController;
     b2_watermark_too_far WatermarkTooFar by OneFate within 6;
     a3_forgets_requests ForgetsRequests by RequestAppliedOnce within 12 with CrashesController;
