@@ -97,7 +97,7 @@ caught! {
     b8_replaces_at_once ReplacesAtOnce by OneOpenRun within 6;
     b10_no_bound NoBound by LimitStopsDeciding within 12 with StopsStore;
     c1_stale_session_opens StaleSessionOpens by ProofIsTrue within 12 with DelaysAnOpening;
-    c2_term_not_checked TermNotChecked by NewestLeaderObeyed within (4 to 15) with CutsWorkerFromLeader;
+    c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with StallsAConnection;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
     c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (29 to 60) with WorkerSleepsAtItsBeat;
