@@ -122,7 +122,8 @@ fn a_lost_database_is_rebuilt_from_the_ledger() {
     let jobs = api.get("/jobs").expect(200).as_array().unwrap().len();
     assert!(jobs > 0, "the ledger has them");
     api.create(json!({"name": "one more", "schedule": "@daily", "command": "true"}));
-    server.wait_log("Writing all jobs again");
+    // The recorder of jobs or that of runs notices it first. Both write all jobs again.
+    server.wait_log("the database has lost");
     server.stop();
 
     // The database has enough data for a new ledger.
