@@ -152,7 +152,7 @@ fn begins_backlog(job: &Job, scheduled_at: UnixMs, now: UnixMs) -> bool {
     catches_up_in_turn(job) && now.since(scheduled_at) > OVERDUE_MS
 }
 
-/// How many of them may wait: the late ones, and a queue of those within `start_deadline_s`.
+/// The number of them that may wait: the late ones, and a queue of those within `start_deadline_s`.
 fn backlog_max(job: &Job) -> usize {
     job.spec.catch_up_max as usize + job.spec.queue_max as usize
 }

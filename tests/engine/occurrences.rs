@@ -57,6 +57,17 @@ fn a_flow_that_is_always_replaced_hangs() {
 }
 
 #[test]
+fn the_first_step_that_is_missed_after_a_replaced_one_is_told_at_once() {
+    let mut world = world(7);
+    world.create(minutely("a", Overlap::Allow), GOOD);
+    world.create(JobSpec { overlap: Overlap::Replace, ..step("b", "a") }, HANGS);
+    world.create(step("c", "b"), GOOD);
+    world.create(step("d", "c"), GOOD);
+    world.run_to(DAY + 200_000);
+    assert_eq!(told(&world), ["missed c"]);
+}
+
+#[test]
 fn a_job_that_is_always_replaced_before_its_need_is_met_hangs() {
     assert_hanging_is_told(|world| {
         world.create(JobSpec { schedule: None, ..job("import", to_ops()) }, GOOD);

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 use chrono_flow_engine::staging::Staging;
 use chrono_flow_ledger::{Closing, Command, ForeignRun as Stranger, OpenRun, Reply, Request};
 use chrono_flow_model::{
-    Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
+    Edge, Epoch, JobId, JobSpec, On, OnWorkerLost, Origin, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs,
+    Verdict, WorkerId,
 };
 use uuid::Uuid;
 
+use super::notified::GOOD;
 use super::world::{DAY, Habit, World};
 
 /// The reported runs of a worker, and whether its journal is complete.
@@ -119,34 +121,56 @@ fn a_revoke_is_repeated_if_the_run_was_neither_given_back_nor_started() {
     assert!(staging.take_orders(session).is_empty(), "it runs");
 }
 
+/// A worker brings a run of a lost ledger, and reports its end. Returns its row.
+fn bring(world: &mut World, job: JobId, trigger: Trigger, has_ended: bool, state: RunState) -> Run {
+    let run = RunId::at(DAY, 7);
+    let retry_of = (trigger == Trigger::Retry).then(|| RunId::at(DAY, 6));
+    let origin = Origin {
+        job,
+        job_name: "a".into(),
+        revision: 1,
+        trigger,
+        is_by_hand: !matches!(trigger, Trigger::Schedule | Trigger::Retry),
+        retry_of,
+        scheduled_at: DAY,
+        attempt: if retry_of.is_some() { 2 } else { 1 },
+        dies_with_lease: false,
+    };
+    let mut open = opening(world);
+    if let Command::OpenSession { held, strangers, .. } = &mut open {
+        held.push((run, 9));
+        strangers.push(Stranger { run, epoch: 9, has_ended, origin });
+    }
+    assert!(matches!(world.apply(vec![open])[..], [Reply::Session(_)]));
+    let outcome = Outcome { exit_code: Some((state == RunState::Failed).into()), ..Outcome::unstarted(state, None, world.now) };
+    world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run, epoch: 9, outcome }] }]);
+    world.ledger.run(run).expect("it is not recorded yet")
+}
+
 #[test]
 fn runs_that_ended_under_a_lost_ledger_get_no_further_attempt() {
     for (has_ended, attempts) in [(true, 0), (false, 1)] {
         let mut world = World::new(DAY);
         let mut spec = JobSpec::new("a", "0 0 1 1 *", "c");
         spec.retry.max_attempts = 3;
-        let job = world.create(spec, Habit { lasts_ms: 100, succeeds: true });
-        let run = RunId::at(DAY, 7);
-        let origin = Origin {
-            job,
-            job_name: "a".into(),
-            revision: 1,
-            trigger: Trigger::Schedule,
-            is_by_hand: false,
-            retry_of: None,
-            scheduled_at: DAY,
-            attempt: 1,
-            dies_with_lease: false,
-        };
-        let Command::OpenSession { at, worker, data_dir, address, labels, slots, unstarted_after, .. } = opening(&world) else { panic!() };
-        let strangers = vec![Stranger { run, epoch: 9, has_ended, origin }];
-        let (not_started, held, previous) = (Vec::new(), vec![(run, 9)], None);
-        let open =
-            Command::OpenSession { at, worker, data_dir, address, labels, slots, not_started, held, unstarted_after, previous, strangers };
-        assert!(matches!(world.apply(vec![open])[..], [Reply::Session(_)]));
-        let outcome = Outcome { exit_code: Some(1), ..Outcome::unstarted(RunState::Failed, None, world.now) };
-        world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run, epoch: 9, outcome }] }]);
+        let job = world.create(spec, GOOD);
+        bring(&mut world, job, Trigger::Schedule, has_ended, RunState::Failed);
         assert_eq!(world.ledger.open_runs_of(job).count(), attempts, "the lost ledger may have begun it: {has_ended}");
+    }
+}
+
+#[test]
+fn the_row_of_a_root_says_that_its_steps_were_lost_with_a_ledger() {
+    for trigger in [Trigger::Schedule, Trigger::Retry, Trigger::Backfill, Trigger::Repeat, Trigger::Resume] {
+        for (has_step, expected) in [(true, Verdict::NO_RECORD), (false, Verdict::DONE)] {
+            let mut world = World::new(DAY);
+            world.apply(vec![Command::Raise { level: 7 }]);
+            let root = world.create(JobSpec::new("a", "0 0 1 1 *", "c"), GOOD);
+            let after = Vec::from_iter(has_step.then(|| Edge { job: "a".into(), on: On::Success }));
+            world.create(JobSpec { schedule: None, after, ..JobSpec::new("b", "", "c") }, GOOD);
+            world.run_to(DAY + 1_000);
+            assert_eq!(Verdict::of_run(&bring(&mut world, root, trigger, false, RunState::Succeeded)), expected, "{trigger:?}");
+        }
     }
 }
 

@@ -71,7 +71,7 @@ pub struct RepeatRun {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(example = json!({"reason": "loaded by hand", "values": {"ROWS": "120"}}))]
 pub struct MarkDone {
-    /// How the work was done, in one line.
+    /// One line about the work that was done by hand.
     #[schemars(length(min = 1, max = MARK_REASON_CHARS_MAX))]
     pub reason: String,
     /// The values that the command would have written for later steps.

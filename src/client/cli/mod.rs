@@ -341,7 +341,7 @@ pub enum RunCommand {
     MarkDone {
         #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
         run: String,
-        /// How the work was done, for your colleagues.
+        /// A note for your colleagues about the work that you did.
         #[arg(long, value_name = "TEXT")]
         reason: String,
         /// A value that the command would have written for later steps. Repeatable.

@@ -13,7 +13,7 @@ use chrono_flow_engine::api::{EngineError, OccurrenceCursor, OccurrencePage, Occ
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::history::{Family, needs_parts};
 use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, Scan};
 
@@ -25,6 +25,7 @@ const READ_RUNS_MIN: usize = 8;
 const READ_RUNS_MAX: usize = 2_000;
 /// Up to this many jobs of a folder are read by their own lists.
 const LISTS_MAX: usize = 64;
+const FAILED: [RunState; 3] = [RunState::Failed, RunState::TimedOut, RunState::Lost];
 
 /// The runs that a list goes through.
 struct Source {
@@ -34,12 +35,17 @@ struct Source {
 }
 
 impl Source {
+    /// The position of a family. The failure of a cancelled fan-out is only in its parts, which are then all read.
+    fn position(&self, family: &Family) -> Option<RunCursor> {
+        let wholes = family.runs.iter().filter(|run| self.filter.states == FAILED && needs_parts(run));
+        let with_parts = Vec::from_iter(wholes.map(flow_of));
+        let listed = family.runs.iter().filter(|run| self.has(run) && (!run.is_part() || with_parts.contains(&flow_of(run))));
+        listed.map(RunCursor::of).min()
+    }
+
     fn has(&self, run: &Run) -> bool {
         let is_stand_in = flow_of(run) == Some(run.id);
-        self.has_job(run.job_id)
-            && !run.is_part()
-            && !is_stand_in
-            && (self.filter.states.is_empty() || self.filter.states.contains(&run.state))
+        self.has_job(run.job_id) && !is_stand_in && (self.filter.states.is_empty() || self.filter.states.contains(&run.state))
     }
 
     fn has_job(&self, job: JobId) -> bool {
@@ -58,6 +64,7 @@ fn shows(query: &OccurrenceQuery, ledger: &Ledger, job: JobId) -> bool {
 fn states_for(results: &[OccurrenceResult], lacks_steps: bool) -> Vec<RunState> {
     match results {
         [OccurrenceResult::Done] => vec![RunState::Succeeded],
+        [OccurrenceResult::Failed] if !lacks_steps => FAILED.into(),
         _ if results.is_empty()
             || lacks_steps
             || results.iter().any(|it| !matches!(it, OccurrenceResult::Failed | OccurrenceResult::Missed)) =>
@@ -163,8 +170,7 @@ impl Reader<'_> {
         found.flows = found.runs.values().filter(|run| source.jobs.is_none() && is_whole(run)).filter_map(flow_of).collect();
 
         let families = self.complete(found, BTreeSet::new()).await?.into_iter();
-        let placed =
-            families.filter_map(|family| Some((family.runs.iter().filter(|run| source.has(run)).map(RunCursor::of).min()?, family)));
+        let placed = families.filter_map(|family| Some((source.position(&family)?, family)));
         let mut placed = Vec::from_iter(placed.filter(|(position, _)| is_within(*position)));
         placed.sort_unstable_by_key(|(position, _)| Reverse(*position));
         Ok((placed, end))

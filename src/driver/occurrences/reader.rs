@@ -9,7 +9,7 @@ use chrono_flow_engine::query::occurrences::live::{self, Today};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
 use chrono_flow_model::schedule::{Due, JobFires};
-use chrono_flow_model::{Date, Job, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Date, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, StoreError};
 
 /// This many runs are read to find those of several skipped times that have run since.
@@ -110,20 +110,19 @@ impl<'a> Reader<'a> {
             Vec::from_iter(found.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))));
         runs.extend(found.runs.into_values());
         let mut families = history::families(runs, &Today(&self.ledger));
-        let mut roots = BTreeMap::new();
         for family in &mut families {
             let found_by = family.found_by();
             for it in &mut family.occurrences {
-                let root = roots.entry(self.ledger.root_of(it.job_id)).or_insert_with_key(|root| self.ledger.job(*root).map(Box::new));
-                it.date = root.as_ref().map(|root| self.date(root, it, found_by));
+                it.date = self.date(it, found_by);
             }
         }
         Ok(families)
     }
 
-    fn date(&self, root: &Job, it: &Occurrence, found_by: Option<RunId>) -> Date {
+    fn date(&self, it: &Occurrence, found_by: Option<RunId>) -> Option<Date> {
+        let root = self.ledger.packed_job(self.ledger.root_of(it.job_id))?;
         let origin = self.ledger.origin_of(root, Due { at: it.due_at, moved_from: it.moved_from });
-        self.ledger.clock_of(root, it.due_at, found_by).date(origin)
+        Some(self.ledger.clock_of(root, it.due_at, found_by).date(origin))
     }
 
     pub fn add_stored(&self, found: &mut Found, rows: Vec<Run>) {
@@ -167,7 +166,7 @@ impl<'a> Reader<'a> {
         }
         skipped.count = skipped.count.saturating_sub(repaired.len() as u64);
         skipped.first_due_at.take_if(|first| *first == skipped.due_at);
-        skipped.date = self.ledger.job(root).map(|root| self.date(&root, &skipped, None));
+        skipped.date = self.date(&skipped, None);
         Ok((skipped.count > 0).then_some(skipped))
     }
 }

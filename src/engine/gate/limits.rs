@@ -1,4 +1,4 @@
-//! How long a run may wait at the gate: `wait_max_s` for locks and `needs`, and then `start_deadline_s` for a worker.
+//! The time limits of a run at the gate: `wait_max_s` for locks and `needs`, and then `start_deadline_s` for a worker.
 
 use chrono_flow_ledger::{Ledger, OpenRun, Ties};
 use chrono_flow_model::{Backfill, BackfillState, CatchUp, JobId, JobSpec, Per, Trigger, UnixMs};

@@ -18,7 +18,7 @@ fn shared_limit(ledger: &Ledger, job: JobId) -> Option<usize> {
     ledger.is_strict(job).then_some(limit as usize)
 }
 
-/// How many more parts of a job may go to workers. None if the ledger keeps the limit, as it does for a single fan-out.
+/// The number of further parts of a job that may go to workers. None if the ledger keeps the limit, as it does for a single fan-out.
 pub fn room_for_parts(ledger: &Ledger, job: JobId) -> Option<usize> {
     let limit = shared_limit(ledger, job).filter(|_| ledger.fan_outs_of(job).nth(1).is_some())?;
     Some(limit.saturating_sub(ledger.open_runs_of(job).filter(|run| run.assigned.is_some()).count()))

@@ -167,6 +167,9 @@ impl Ledger {
             row.worker_id = self.bound_to(run.id).cloned();
         }
         row.close(outcome);
+        if outcome.state == RunState::Succeeded && self.has_lost_flow(run, outcome) {
+            row.reason = Some(Reason::FlowLost);
+        }
         self.note_end(turn, run, outcome);
         self.cover_wrongly(turn, run);
         if self.membership(run.id).is_none() {

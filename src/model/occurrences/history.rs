@@ -216,7 +216,7 @@ impl<'a> Line<'a> {
         });
         let unstarted = match Verdict::of_run(root) {
             verdict @ Verdict { result: OccurrenceResult::Open | OccurrenceResult::Unknown, .. } => verdict,
-            // The root has outlived the ledger that had its flow (PROTOCOL C7).
+            // The root has outlived the ledger that had its flow (PROTOCOL C7). Release 3 has no reason for that.
             Verdict::DONE => Verdict::NO_RECORD,
             _ => Verdict::new(OccurrenceResult::Missed, Cause::Upstream),
         };

@@ -87,6 +87,7 @@ impl Cause {
             Reason::Halted => Cause::Halted,
             Reason::Upstream => Cause::Upstream,
             Reason::Unknown => Cause::Restored,
+            Reason::FlowLost => Cause::NoRecord,
         }
     }
 

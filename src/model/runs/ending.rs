@@ -113,6 +113,7 @@ pub fn because(reason: Reason) -> &'static str {
         Reason::Lock => "it did not get its locks within `wait_max_s`",
         Reason::Needs => "a job in `needs` did not succeed within `wait_max_s`",
         Reason::Calendar => "its calendar was closed",
+        Reason::FlowLost => "the rest of its flow was lost with the data of the controllers",
     }
 }
 

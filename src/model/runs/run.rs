@@ -189,6 +189,8 @@ pub enum Reason {
     Needs,
     /// The calendar of the job was closed.
     Calendar,
+    /// It succeeded, but the controllers had lost their data, and with it the other steps or parts of its flow.
+    FlowLost,
 }
 
 impl Reason {
@@ -216,6 +218,7 @@ impl Reason {
             Reason::Lock => "lock",
             Reason::Needs => "needs",
             Reason::Calendar => "calendar",
+            Reason::FlowLost => "flow_lost",
         }
     }
 

@@ -107,6 +107,8 @@ impl Verdict {
     pub fn of_run(run: &Run) -> Verdict {
         match Verdict::of_try(run.state, run.reason, run.started_at.is_some()) {
             Verdict::DONE if run.trigger == Trigger::MarkDone => Verdict::new(Done, Cause::MarkedDone),
+            // With a flow, the lost ledger has recorded the run, and the rows of the other steps decide.
+            Verdict::DONE if run.reason == Some(Reason::FlowLost) && run.flow.is_none() => Verdict::NO_RECORD,
             verdict => verdict,
         }
     }

@@ -71,10 +71,14 @@ pub struct LocalClock(&'static Zone);
 
 impl LocalClock {
     pub fn of(spec: &JobSpec) -> LocalClock {
-        let prefix =
-            spec.schedule.as_deref().filter(|text| names_zone(text)).and_then(|text| text.split_whitespace().next()?.split_once('='));
+        LocalClock::of_schedule(spec.schedule.as_deref(), &spec.time_zone)
+    }
+
+    #[doc(hidden)]
+    pub fn of_schedule(schedule: Option<&str>, time_zone: &str) -> LocalClock {
+        let prefix = schedule.filter(|text| names_zone(text)).and_then(|text| text.split_whitespace().next()?.split_once('='));
         let named = prefix.and_then(|(_, name)| Zone::named(name));
-        LocalClock(named.or_else(|| Zone::named(&spec.time_zone)).unwrap_or_else(Zone::utc))
+        LocalClock(named.or_else(|| Zone::named(time_zone)).unwrap_or_else(Zone::utc))
     }
 
     pub fn named(zone: &str) -> Option<LocalClock> {

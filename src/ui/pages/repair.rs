@@ -59,6 +59,8 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let is_step = place.is_some_and(|place| place.step > 0);
     let later = page.later_steps();
     let stale = later.iter().copied().filter(|step| page.was_needed(step)).collect();
+    let has_values = |step: &&JobStep| page.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && !it.parameters.is_empty());
+    let with_values = later.iter().copied().filter(has_values).collect();
     let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });
     let content = html! {
         p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }
@@ -67,6 +69,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
             (choice("repeat", if is_step { "" } else { "primary" }, if page.flow.steps.len() > 1 { "Repeat the whole flow" } else { "Repeat" }))
             @if place.is_some() && !later.is_empty() { (choice("repeat_only", "", "Repeat only this step")) }
         }
+        @if is_step { (named("If you repeat from this step, these can get an old value that no step writes anew", with_values)) }
         @if place.is_some() { (named("If you repeat only this step, these keep their old results, and are stale", stale)) }
     };
     page.around("Repeat", &content, clock)

@@ -111,7 +111,7 @@ fn one_seed_gives_one_story() {
 fn rare_histories_keep_the_promises() {
     const SEEDS: &[u64] = &[
         318, 342, 559, 614, 618, 619, 773, 1078, 1150, 1199, 1219, 1231, 1401, 1502, 1558, 1667, 1703, 1709, 1771, 1927, 2000, 2002, 2314,
-        2335, 2680, 2696, 2736, 2842, 2883,
+        2335, 2680, 2696, 2736, 2842, 2883, 10092, 10231,
     ];
     assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
 }

@@ -4,7 +4,7 @@ use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
-use super::site::{NEVER, Site};
+use super::site::{NEVER, Site, assert_has, past_days};
 use crate::server::eventually;
 
 #[test]
@@ -80,6 +80,9 @@ fn a_drain_excuses_a_part_before_its_turn_but_not_after_its_failure() {
     let next = site.run_to("dump", "done");
     assert_eq!([site.started("dump.1"), site.done("pack")], [[due], [next]]);
     site.hears("ops", &["dump recovery"]);
+
+    let plan = site.ask_backfill("dump", &past_days(&site, "dump", 1), json!({"dry_run": true}), 200);
+    assert_has(&plan["warnings"], "leaves out the drained workers of `dump`");
 }
 
 #[test]

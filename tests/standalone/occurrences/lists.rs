@@ -94,3 +94,19 @@ fn times_that_were_missed_together_leave_their_entry_as_they_are_backfilled() {
         }
     }
 }
+
+#[test]
+fn the_list_of_failures_has_a_cancelled_fan_out_with_failed_parts() {
+    let site = Site::new("{name: sum, fan_out: {shards: 12, parallel_max: 1}}\n{name: alone}");
+    site.set("alone", "fail");
+    site.run_to("alone", "failed");
+    (0..11).for_each(|part| site.set(&format!("sum.{part}"), "fail"));
+    site.set("sum.11", "hold");
+    let cancelled = site.run("sum");
+    site.wait_starts("sum.11", 1);
+    site.client().ok(&format!("run cancel {}", site.run_id("sum", cancelled)));
+    site.ends("sum", cancelled, "failed");
+    assert_eq!(site.job("sum")["last_run"]["state"], "cancelled");
+    site.run_to("alone", "failed");
+    assert_pages(&site, "/occurrences?result=failed", &site.list("/occurrences"), |_| true);
+}

@@ -16,6 +16,9 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
     let all = || [job].into_iter().chain(&steps);
     let is_paused = |job: &&Job| !job.spec.is_enabled || ledger.paused_until(&job.spec.name).is_some_and(|until| until > now);
     let is_before = |start: &UnixMs| request.from < *start;
+    let lacks_worker = |job: &&Job| {
+        job.spec.fan_out.is_some_and(|fan_out| fan_out.each_worker) && ledger.workers_for(&job.spec).iter().any(|it| ledger.is_drained(it))
+    };
     let warnings = [
         (request.until > now + 60_000).then(|| "`until` is in the future, so the backfill ends now.".into()),
         (request.parallel_max > 1 && ledger.is_strict(job.id)).then(|| "The `overlap` of the job allows only one run at a time.".into()),
@@ -28,10 +31,18 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
             format!("Until {until}, the job had the zone {zone}. The backfill takes today's, so it can run days that are done.")
         }),
         names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),
+        names(ledger, job, all().filter(lacks_worker)).map(drained_workers),
         names(ledger, job, all().filter(|job| uses_today(&job.spec))).map(wrong_day),
         names(ledger, job, all().filter(|job| job.spec.needs.iter().any(|need| !need.is_by_due_time()))).map(needs_by_age),
     ];
     warnings.into_iter().flatten().collect()
+}
+
+fn drained_workers(jobs: String) -> String {
+    format!(
+        "The backfill leaves out the drained workers of {jobs}. Its times will be `done` without their parts, \
+         even if these have failed before. Undo the drain first."
+    )
 }
 
 fn paused_steps(steps: String) -> String {

@@ -1,14 +1,27 @@
 //! The day that a run is for: its due time before any move, in the zone of its job or root.
 
+use serde::Deserialize;
+
 use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABLE};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
-use chrono_flow_model::{Job, JobId, RunId, SpecText, UnixMs, Values, WhenClosed};
+use chrono_flow_model::{JobId, RunId, SpecText, UnixMs, Values, WhenClosed};
 
 /// A job keeps this many earlier zones.
 const ZONES_MAX: usize = 8;
+
+/// The clock in the text of a job. Lists and edits ask for many, so this reads no other field.
+fn clock_in(text: &str) -> LocalClock {
+    #[derive(Default, Deserialize)]
+    struct Timing {
+        schedule: Option<String>,
+        time_zone: Option<String>,
+    }
+    let Timing { schedule, time_zone } = serde_json::from_str(text).unwrap_or_default();
+    LocalClock::of_schedule(schedule.as_deref(), time_zone.as_deref().unwrap_or("UTC"))
+}
 
 #[doc(hidden)]
 impl Ledger {
@@ -18,9 +31,9 @@ impl Ledger {
     }
 
     /// The clock for the work of a root: that of its due time, or that by which a backfill has found this time.
-    pub fn clock_of(&self, root: &Job, due: UnixMs, backfill: Option<RunId>) -> LocalClock {
-        let earlier = self.zones_since(root.id, backfill.map_or(due, RunId::instant)).next();
-        earlier.and_then(|(_, zone)| LocalClock::named(zone)).unwrap_or_else(|| LocalClock::of(&root.spec))
+    pub fn clock_of(&self, root: &PackedJob, due: UnixMs, backfill: Option<RunId>) -> LocalClock {
+        let earlier = self.zones_since(root.head().id, backfill.map_or(due, RunId::instant)).next();
+        earlier.and_then(|(_, zone)| LocalClock::named(zone)).unwrap_or_else(|| clock_in(root.spec_text()))
     }
 
     /// The backfill that has found the time of a run, or of the work that it repairs.
@@ -29,19 +42,22 @@ impl Ledger {
     }
 
     /// The latest time by the schedule that the work of a root for this due time stands for.
-    pub fn origin_of(&self, root: &Job, mut due: Due) -> UnixMs {
-        due.moved_from = due.moved_from.or_else(|| Some(self.calendars.marks.get(&root.id)?.moves_to.get(&due.at)?.from));
-        match (root.spec.when_closed != WhenClosed::Skip).then(|| JobFires::since_ever(root)) {
-            Some(Ok(fires)) => self.agenda(root, fires).latest_origin(due),
-            _ => due.moved_from.unwrap_or(due.at),
+    pub fn origin_of(&self, root: &PackedJob, mut due: Due) -> UnixMs {
+        due.moved_from = due.moved_from.or_else(|| Some(self.calendars.marks.get(&root.head().id)?.moves_to.get(&due.at)?.from));
+        if root.mentions("when_closed")
+            && let root = root.unpack()
+            && root.spec.when_closed != WhenClosed::Skip
+            && let Ok(fires) = JobFires::since_ever(&root)
+        {
+            return self.agenda(&root, fires).latest_origin(due);
         }
+        due.moved_from.unwrap_or(due.at)
     }
 
     /// The root of a run, and the time that it stands for.
-    pub fn day_of(&self, run: &OpenRun) -> Option<(Job, UnixMs)> {
-        let root = self.root_of_run(run)?.unpack();
-        let origin = self.origin_of(&root, Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) });
-        Some((root, origin))
+    pub fn day_of(&self, run: &OpenRun) -> Option<(&PackedJob, UnixMs)> {
+        let root = self.root_of_run(run)?;
+        Some((root, self.origin_of(root, Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) })))
     }
 
     fn root_of_run(&self, run: &OpenRun) -> Option<&PackedJob> {
@@ -57,8 +73,8 @@ impl Ledger {
     /// A job is being deleted, or gets this new text. Its earlier work keeps its day, and so do the flows that are planned.
     pub(crate) fn keep_day(&mut self, at: UnixMs, root: &PackedJob, new: Option<&SpecText>) {
         let job = root.head().id;
-        let zone = LocalClock::of(&root.unpack().spec).zone_name();
-        if self.level() < OCCURRENCES || new.is_some_and(|new| new.read().is_ok_and(|new| LocalClock::of(&new).zone_name() == zone)) {
+        let zone = clock_in(root.spec_text()).zone_name();
+        if self.level() < OCCURRENCES || new.is_some_and(|new| clock_in(new.as_str()).zone_name() == zone) {
             return;
         }
         self.work.zones.entry((job, at)).or_insert_with(|| zone.into());
@@ -84,7 +100,7 @@ impl Ledger {
             return None;
         }
         let (root, origin) = self.day_of(run)?;
-        let clock = self.clock_of(&root, run.scheduled_at, self.found_by(run.id, self.membership(run.id).map(|place| place.id)));
+        let clock = self.clock_of(root, run.scheduled_at, self.found_by(run.id, self.membership(run.id).map(|place| place.id)));
         let mut day =
             Values::from([(DATE_VARIABLE.into(), clock.date(origin).to_string()), (TIME_ZONE_VARIABLE.into(), clock.zone_name().into())]);
         day.extend((origin != run.scheduled_at).then(|| (MOVED_FROM_VARIABLE.into(), origin.to_string())));

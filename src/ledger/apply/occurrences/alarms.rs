@@ -66,8 +66,10 @@ impl Alarms<'_> {
         let event = match flow.concern() {
             _ if work.job() == work.root => return false,
             Concern::Failure => Event::Failure,
-            Concern::Missed | Concern::GaveWay => Event::Missed,
-            Concern::Success | Concern::Nothing => return self.heard_of_parent(work, target),
+            Concern::Missed => Event::Missed,
+            // A root that gives way tells nothing until it hangs. That is too late for a step that is missed.
+            Concern::GaveWay if work.verdict.concern() == Concern::GaveWay || work.origin != Origin::Live => Event::Missed,
+            Concern::GaveWay | Concern::Success | Concern::Nothing => return self.heard_of_parent(work, target),
         };
         self.0.rule_for(work.root).is_some_and(|rule| rule.on.contains(&event) && rule.to.iter().any(|name| **name == *target))
     }
@@ -79,7 +81,7 @@ impl Alarms<'_> {
         rules.any(|rule| rule.remind_after_ms.is_some() && rule.to.iter().any(|name| **name == *target))
     }
 
-    /// After a paused step, only the first one that did not run says so.
+    /// After a paused or replaced step, only the first one that did not run says so.
     fn heard_of_parent(&self, work: &Work, target: &str) -> bool {
         let earlier = self.0.with_ancestors(self.0.parents_of(work.job()));
         let mut alarms = earlier.iter().filter_map(|job| self.0.work.alarms.get(job));

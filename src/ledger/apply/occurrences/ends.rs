@@ -107,17 +107,13 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     // The backfill of a lost ledger has no id.
     let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));
     let is_manual = is_by_hand && backfill.is_none();
-    let is_of_lost_ledger = || row.attempt == 1 && ledger.rounds().all(|round| ledger.id_in_round(round, job, due, 1) != row.id);
-    if !is_by_hand && ledger.children_of(job).next().is_some() && verdict == Verdict::DONE && is_of_lost_ledger() {
-        assume_steps(ledger, job, due);
-    }
     let has_steps = ledger.had_steps_at(job, due);
     let work = Work {
         source,
         origin: backfill.map_or(Origin::Live, Origin::Backfill),
         is_manual,
         is_partial: is_manual && (ledger.children_of(job).next().is_some() || ledger.is_step(job)),
-        // A root that has outlived its ledger has lost its later steps (PROTOCOL C7).
+        // A late success has no `flow_lost` (PROTOCOL C7, F3).
         ..Work::of(row, if has_steps && !is_manual && verdict == Verdict::DONE { Verdict::NO_RECORD } else { verdict }, at)
     };
     judge(ledger, turn, &work);
@@ -126,13 +122,6 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     } else if has_steps && !is_manual && !verdict.result.has_run() {
         judge_steps_of_skipped(ledger, turn, &work);
     }
-}
-
-/// Only the lost ledger knew when the steps of this root joined it. In doubt, its work is not done.
-fn assume_steps(ledger: &mut Ledger, root: JobId, due: UnixMs) {
-    let existed = |step: &JobId| ledger.jobs.get(step).is_some_and(|step| step.head().created_at < due);
-    let steps = Vec::from_iter(ledger.children_of(root).filter(|step| existed(step) && ledger.joined_at(*step) >= Some(due)));
-    ledger.work.joined.extend(steps.into_iter().map(|step| (step, due - 1)));
 }
 
 /// A skipped root starts no flow, but each of its steps has an occurrence.
