@@ -61,6 +61,8 @@ impl Sim {
         let job = launch.origin.job;
         let off = self.users.answers.lock().unwrap().off.get(&job).copied();
         let is_off = match off {
+            // A new ledger can't stop the runs of a lost one that no worker has reported to it (docs/guarantees.md).
+            _ if self.witness.earlier.contains(&launch.run) && !self.witness.ledger.has_run(launch.run) => false,
             Some(DELETED) => true,
             Some(revision) => {
                 let is_current = self.witness.ledger.packed_job(job).is_some_and(|job| job.head().revision == revision);

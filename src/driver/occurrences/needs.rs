@@ -125,7 +125,7 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         if is_edited {
             let is_unknown = awaited.verdict.is_none() && due.moved_from.is_none();
             let after = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
-            match newest_between(reader, job, after + 1, time).await.filter(|it| it.moved_from.is_none()) {
+            match between(reader, job, after + 1, time).await.into_iter().rfind(|it| it.moved_from.is_none()) {
                 Some(other) => {
                     due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };
                     awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
@@ -150,9 +150,9 @@ async fn was_moved(reader: &mut Reader<'_>, root: &Job, due: Due) -> bool {
     if reader.ledger.marks(root.id).moves_from.contains_key(&origin(due)) || due.at.max(origin(due)) < root.created_at {
         return true;
     }
-    match newest_between(reader, root.id, origin(due), origin(due)).await {
+    match between(reader, root.id, origin(due), origin(due)).await.pop() {
         Some(fire) => fire.cause == Some(Cause::Superseded),
-        None => newest_between(reader, root.id, due.at, due.at).await.is_some_and(|it| it.moved_from == due.moved_from),
+        None => between(reader, root.id, due.at, due.at).await.pop().is_some_and(|it| it.moved_from == due.moved_from),
     }
 }
 
@@ -168,20 +168,22 @@ async fn verdict_at(reader: &mut Reader<'_>, job: JobId, due: UnixMs) -> Option<
     match ledger.needed().result(job, due) {
         Some(verdict) => Some(verdict),
         None if ledger.is_open_at(job, due) || due > ledger.decided_up_to(ledger.root_of(job)) => Some(Verdict::OPEN),
-        None => Some(newest_between(reader, job, due, due).await?.verdict()),
+        None => Some(between(reader, job, due, due).await.pop()?.verdict()),
     }
 }
 
-/// The newest scheduled occurrence in the history from `first` to `last`.
-async fn newest_between(reader: &mut Reader<'_>, job: JobId, first: UnixMs, last: UnixMs) -> Option<Occurrence> {
+/// The scheduled occurrences in the history from `first` to `last`, oldest first.
+async fn between(reader: &mut Reader<'_>, job: JobId, first: UnixMs, last: UnixMs) -> Vec<Occurrence> {
     if reader.is_from_ledger || first > last {
-        return None;
+        return Vec::new();
     }
     let query =
         OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: PASSED_MAX, ..OccurrenceQuery::default() };
     let Ok(Ok(page)) = tokio::time::timeout(HISTORY_WAIT, reader.page(&query)).await else {
         reader.is_from_ledger = true;
-        return None;
+        return Vec::new();
     };
-    page.occurrences.into_iter().filter(|it| !it.is_manual).max_by_key(|it| (it.due_at.min(last), it.result.has_run()))
+    let mut scheduled = Vec::from_iter(page.occurrences.into_iter().filter(|it| !it.is_manual));
+    scheduled.sort_by_key(|it| (it.due_at.min(last), it.result.has_run()));
+    scheduled
 }

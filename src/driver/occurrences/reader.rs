@@ -121,7 +121,7 @@ impl<'a> Reader<'a> {
 
     fn date(&self, it: &Occurrence, found_by: Option<RunId>) -> Option<Date> {
         let root = self.ledger.packed_job(self.ledger.root_of(it.job_id))?;
-        let origin = self.ledger.origin_of(root, Due { at: it.due_at, moved_from: it.moved_from });
+        let origin = self.ledger.origin_of(root, Due { at: it.due_at, moved_from: it.moved_from }, found_by);
         Some(self.ledger.clock_of(root, it.due_at, found_by).date(origin))
     }
 
@@ -151,9 +151,15 @@ impl<'a> Reader<'a> {
         let filter = RunFilter { job: Some(root), states: RunState::launched(), since: Some(first), until: Some(skipped.due_at + 1) };
         let mut runs = self.stored(self.inner.store.runs(&filter, None, REPAIRS_MAX)).await?;
         runs.extend(self.inner.look(self.ledger.clone(), move |ledger| live_runs::runs(ledger, &filter, None, usize::MAX)).await);
-        let has_begun = |run: &&Run| !matches!(Verdict::of_run(run).result, OccurrenceResult::Missed | OccurrenceResult::Excused);
-        let repairs = runs.iter().filter(|run| run.trigger == Trigger::Backfill).filter(has_begun);
-        let repaired = BTreeSet::from_iter(repairs.map(|run| run.scheduled_at));
+        let has_begun = |result| !matches!(result, OccurrenceResult::Missed | OccurrenceResult::Excused);
+        let repairs = runs.iter().filter(|run| run.trigger == Trigger::Backfill);
+        let (begun, unstarted): (Vec<_>, Vec<_>) = repairs.partition(|run| has_begun(Verdict::of_run(run).result));
+        let mut repaired = BTreeSet::from_iter(begun.iter().map(|run| run.scheduled_at));
+        // A step with `on: done` also runs after a root that was cancelled before its start.
+        let with_steps = Vec::from_iter(unstarted.iter().filter(|run| run.flow.is_some()).map(|run| (root, run.scheduled_at)));
+        let families = self.families_at(with_steps).await?;
+        let flows = families.iter().filter_map(|family| family.of(root));
+        repaired.extend(flows.filter(|it| it.is_repaired && has_begun(it.result)).map(|it| it.due_at));
         if repaired.is_empty() {
             return Ok(Some(skipped));
         }

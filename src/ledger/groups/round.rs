@@ -37,7 +37,7 @@ pub(crate) struct Round {
     pub recalled_by: Option<Uuid>,
     /// See `PastFlow`.
     pub found_by: Option<RunId>,
-    /// The root as it was, if it was deleted or got another zone. So all steps have the same day.
+    /// The root as it was, if it was deleted, or an edit may have changed its day. So all steps have the same day.
     pub first_root: Option<PackedJob>,
 }
 

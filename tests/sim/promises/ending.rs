@@ -136,10 +136,10 @@ impl Sim {
         for (_, Run { job_id, scheduled_at: UnixMs(due), .. }) in unstarted {
             story.calls.push(Call { at: *due, ask: Ask::RunAlone, job: Some(job_id.0), times: *due..=*due });
         }
-        // The oracle can't tell two manual runs of one instant apart. They come while the time of the leader stands.
+        // The oracle can't tell a manual run from another one of its instant, or from a fire. Users aim past them, but requests take time.
         let mut instants = BTreeSet::new();
         let manual = history.rows.values().filter(|(_, run)| run.trigger == Trigger::Manual).map(|(_, run)| run.scheduled_at.0);
-        story.gaps.extend(manual.filter(|due| !instants.insert(*due)).map(|due| due..=due));
+        story.gaps.extend(manual.filter(|due| !instants.insert(*due) || due % 500 == 0).map(|due| due..=due));
         for (command, run) in story.commands.iter_mut().zip(runs) {
             let has_own_end = history.rows.get(run).is_some_and(|(_, row)| matches!(row.state, RunState::Succeeded | RunState::Failed));
             command.was_given_up = !has_own_end || history.lost.contains(run);

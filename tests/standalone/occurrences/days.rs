@@ -71,6 +71,22 @@ fn a_live_fire_of_tomorrow_that_runs_today_has_the_date_of_tomorrow() {
 }
 
 #[test]
+fn a_flow_keeps_its_day_when_tomorrow_becomes_a_holiday() {
+    let site = flow("when_closed: previous, calendar: bank");
+    let weekdays = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    site.admin.send("PUT /calendars/bank", json!({"weekdays": weekdays}), 200);
+    site.set("root", "hold");
+    site.patch("root", json!({"schedule": "* * * * * *", "overlap": "skip", "ends_at": null}));
+    site.wait_starts("root", 1);
+    let due = site.started("root")[0];
+    site.admin.send("PUT /calendars/bank", json!({"weekdays": weekdays, "closed": {&instant(due + DAY_MS)[..10]: "Bank Day"}}), 200);
+    site.clear("root", "hold");
+    let date = &instant(due)[..10];
+    assert_eq!(site.ends("root", due, "done")["date"], date);
+    assert_eq!([&site.notes("root")[0], &site.notes("step.0")[0]], [&format!("{date} UTC unmoved"); 2]);
+}
+
+#[test]
 fn a_backfill_of_the_flow_in_the_readme_loads_each_day() {
     let site = Site::new("");
     std::fs::write(site.place.path("etl.yaml"), &blocks("README.md", "yaml")[0]).unwrap();

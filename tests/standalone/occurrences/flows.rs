@@ -228,6 +228,7 @@ fn after_a_failed_night_no_job_of_the_flow_shows_an_older_success() {
     let list = site.client().ok("job list");
     for (job, result) in [("extract", "failed"), ("load", "failed"), ("publish", "missed")] {
         assert_has(list.lines().find(|line| line.split_whitespace().take(2).any(|word| word == job)).unwrap(), result);
+        assert_eq!(site.why(job, due)["occurrence"]["result"], result);
     }
     site.has_metric("extract", "failures", 1);
     assert_eq!(site.metric("extract", "last_success_timestamp_seconds"), Some(success));

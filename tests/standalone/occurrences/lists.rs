@@ -15,10 +15,19 @@ fn due(occurrence: &Value) -> i64 {
 fn assert_pages(site: &Site, path: &str, all: &[Value], is_listed: impl Fn(&Value) -> bool) {
     let expected = Vec::from_iter(all.iter().filter(|it| is_listed(it)).cloned());
     assert!(!expected.is_empty(), "{path}");
-    for limit in [1, 2, 3, 5, 1_000] {
-        let path = format!("{path}{}limit={limit}", if path.contains('?') { '&' } else { '?' });
-        assert_eq!(Value::from(site.list(&path)).to_string(), json!(expected).to_string(), "{path}");
+    let list = |limit: u32| site.list(&format!("{path}{}limit={limit}", if path.contains('?') { '&' } else { '?' }));
+    let whole = list(1_000);
+    assert!(whole.iter().rev().is_sorted_by_key(due), "{path}");
+    for limit in [1, 2, 3, 5] {
+        assert_eq!(json!(list(limit)).to_string(), json!(whole).to_string(), "{path}, {limit} on a page");
     }
+
+    // The order of unrelated jobs within one instant depends on the filter. The sort keeps that of a flow's steps.
+    let by_flow = |mut list: Vec<Value>| {
+        list.sort_by_key(|it| (due(it), text(&it["job_name"]).starts_with("a/")));
+        json!(list).to_string()
+    };
+    assert_eq!(by_flow(whole), by_flow(expected), "{path}");
 }
 
 #[test]

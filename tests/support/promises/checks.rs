@@ -104,7 +104,7 @@ impl<'a> Checks<'a> {
         let zones = truth.flow(job).filter(|it| *it == root || is_orphan).flat_map(|it| truth.specs(it));
         let knows_day = zones.map(|spec| date(spec["time_zone"].as_str().unwrap_or("UTC"))).any(|date| date == command.date);
         self.demand(knows_day, RightDay, work, "a command got the wrong date");
-        // An edit of the calendar can change the time of merged fires after the wait has ended.
+        // An edit of the job can change the time of merged fires after the wait has ended.
         if truth.tries(job, due).first().is_some_and(|first| first.moved_from == command.moved_from) {
             self.needs(command, time);
         }
@@ -121,10 +121,12 @@ impl<'a> Checks<'a> {
             earlier.retain(|it| !it.is_manual);
             earlier.sort_by_key(|it| -it.moved_from.unwrap_or(it.due));
             let later = Vec::from_iter(earlier.extract_if(.., |it| it.moved_from.unwrap_or(it.due) > time));
-            // A calendar can merge a fire into the next run.
-            if earlier.first().is_some_and(|it| it.cause == "superseded") {
+            // A calendar can merge a fire into the next run, or into an earlier one, whose command is told so.
+            if let Some(merged) = earlier.first().filter(|it| it.cause == "superseded").map(|it| it.due) {
                 let next = later.into_iter().rfind(|it| it.cause != "superseded");
-                earlier.splice(..0, next.filter(|it| truth.is_done(needed, it.due, Proof::By(command.started))));
+                let told = earlier.iter().copied().filter(|it| truth.tries(needed, it.due).iter().any(|it| it.moved_from >= Some(merged)));
+                let done = told.chain(next).find(|it| truth.is_done(needed, it.due, Proof::By(command.started)));
+                earlier.splice(..0, done);
             }
             let is_done = |it: &Shown| truth.is_done(needed, it.due, Proof::By(command.started));
             // A repair hides whether the time was passed over before.

@@ -11,6 +11,8 @@ use chrono_flow_model::{JobId, RunId, SpecText, UnixMs, Values, WhenClosed};
 
 /// A job keeps this many earlier zones.
 const ZONES_MAX: usize = 8;
+/// A backfill takes the newest revision of a calendar, which is in force only this much later.
+const EDIT_AHEAD_MS: i64 = 4_000;
 
 /// The clock in the text of a job. Lists and edits ask for many, so this reads no other field.
 fn clock_in(text: &str) -> LocalClock {
@@ -41,15 +43,17 @@ impl Ledger {
         self.backfill_of(run).or_else(|| self.backfill_of(flow?)).or_else(|| self.flows.rounds.get(&flow?)?.found_by)
     }
 
-    /// The latest time by the schedule that the work of a root for this due time stands for.
-    pub fn origin_of(&self, root: &PackedJob, mut due: Due) -> UnixMs {
+    /// The latest time by the schedule that the work of a root for this due time stands for. Like the clock, it goes by the calendar that
+    /// has given this time.
+    pub fn origin_of(&self, root: &PackedJob, mut due: Due, backfill: Option<RunId>) -> UnixMs {
         due.moved_from = due.moved_from.or_else(|| Some(self.calendars.marks.get(&root.head().id)?.moves_to.get(&due.at)?.from));
         if root.mentions("when_closed")
             && let root = root.unpack()
             && root.spec.when_closed != WhenClosed::Skip
             && let Ok(fires) = JobFires::since_ever(&root)
         {
-            return self.agenda(&root, fires).latest_origin(due);
+            let as_of = |id: RunId| self.past.open.get(&id).map_or(id.instant() + EDIT_AHEAD_MS, |open| open.as_of + 1);
+            return self.agenda_at(&root, fires, backfill.map_or(due.at, as_of)).latest_origin(due);
         }
         due.moved_from.unwrap_or(due.at)
     }
@@ -57,7 +61,8 @@ impl Ledger {
     /// The root of a run, and the time that it stands for.
     pub fn day_of(&self, run: &OpenRun) -> Option<(&PackedJob, UnixMs)> {
         let root = self.root_of_run(run)?;
-        Some((root, self.origin_of(root, Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) })))
+        let due = Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) };
+        Some((root, self.origin_of(root, due, self.found_by(run.id, self.membership(run.id).map(|place| place.id)))))
     }
 
     fn root_of_run(&self, run: &OpenRun) -> Option<&PackedJob> {
@@ -72,17 +77,31 @@ impl Ledger {
 
     /// A job is being deleted, or gets this new text. Its earlier work keeps its day, and so do the flows that are planned.
     pub(crate) fn keep_day(&mut self, at: UnixMs, root: &PackedJob, new: Option<&SpecText>) {
-        let job = root.head().id;
-        let zone = clock_in(root.spec_text()).zone_name();
-        if self.level() < OCCURRENCES || new.is_some_and(|new| clock_in(new.as_str()).zone_name() == zone) {
+        if self.level() < OCCURRENCES {
             return;
         }
-        self.work.zones.entry((job, at)).or_insert_with(|| zone.into());
-        let kept = if new.is_some() { ZONES_MAX } else { 0 };
-        for until in Vec::from_iter(self.zones_since(job, UnixMs::MIN).rev().skip(kept).map(|(until, _)| until)) {
-            self.work.zones.remove(&(job, until));
+        let job = root.head().id;
+        let zone = clock_in(root.spec_text()).zone_name();
+        let leaves_zone = new.is_none_or(|new| clock_in(new.as_str()).zone_name() != zone);
+        if leaves_zone {
+            self.work.zones.entry((job, at)).or_insert_with(|| zone.into());
+            let kept = if new.is_some() { ZONES_MAX } else { 0 };
+            for until in Vec::from_iter(self.zones_since(job, UnixMs::MIN).rev().skip(kept).map(|(until, _)| until)) {
+                self.work.zones.remove(&(job, until));
+            }
         }
+        let may_merge = root.mentions("when_closed") || new.is_some_and(|new| new.as_str().contains("when_closed"));
+        if may_merge {
+            // A run without a flow may now stand for another time.
+            Vec::from_iter(self.open_runs_of(job).map(|run| run.id)).into_iter().for_each(|run| self.work.needed.forget_run(run));
+        }
+        if leaves_zone || may_merge {
+            self.keep_root(job);
+        }
+    }
 
+    /// The flows of a job go on with the present revision of its root.
+    fn keep_root(&mut self, job: JobId) {
         let may_have_flows = self.ties(job).is_some() || self.children_of(job).next().is_some() || self.flows.open_of(job).next().is_some();
         let Some(first) = self.jobs.get(&self.root_of(job)).filter(|_| may_have_flows).cloned() else { return };
         let flows = self.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);

@@ -39,7 +39,10 @@ impl Agenda {
             (None, Verdict::Move { to, .. }) => Some(Due { at: to, moved_from: Some(origin) }),
             (None, _) => None,
         };
-        SEARCHED_DAYS.into_iter().find_map(|days| self.stretches(time - days * DAY_MS, time).filter_map(|(_, last, _)| run_of(last)).last())
+        let within = |days: i64| self.stretches(time - days * DAY_MS, time).filter_map(|(_, last, _)| run_of(last)).last();
+        // A move stays when the schedule or the calendar changes.
+        let moved = self.marks.moves_from.get_prev(&time).and_then(|(origin, _)| run_of(*origin));
+        SEARCHED_DAYS.into_iter().find_map(within).into_iter().chain(moved).max_by_key(|due| due.moved_from.unwrap_or(due.at))
     }
 
     /// The first and the last fire of each stretch in (`after`, `to`] that shares a verdict.
