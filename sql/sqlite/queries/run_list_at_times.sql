@@ -1,4 +1,4 @@
--- The runs for the pairs of a job and a due time in ?1, without parts and without the ids ?3. The inner query reads only indexes.
+-- The runs of the jobs that ?1 lists under each due time, without parts and without the ids ?3. The inner query reads only indexes.
 -- It needs one search for each state. Most of the states ?2 are rare, so it takes only those that occur from ?4 to ?5.
 SELECT
     id, job_id, job_name, job_revision, "trigger", retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
@@ -7,9 +7,10 @@ SELECT
 FROM runs
 WHERE part IS NULL AND id IN (
     SELECT listed.id
-    FROM json_each(?1) AS wanted
+    FROM json_each(?1) AS due
+    CROSS JOIN json_each(due.value) AS job
     CROSS JOIN runs AS listed INDEXED BY runs_job_state
-    WHERE listed.job_id = wanted.value ->> 0 AND listed.scheduled_at = wanted.value ->> 1
+    WHERE listed.job_id = job.value AND listed.scheduled_at = CAST(due.key AS INTEGER)
         AND listed.state IN (
             SELECT states.value FROM json_each(?2) AS states
             WHERE EXISTS (SELECT 1 FROM runs INDEXED BY runs_state WHERE state = states.value AND scheduled_at BETWEEN ?4 AND ?5))

@@ -4,6 +4,8 @@
 //! merges them row by row (`UNION ALL … ORDER BY`). So the cost of a page depends only on its length, not on the filter or the size of the
 //! history.
 
+use std::collections::BTreeMap;
+
 use rusqlite::{CachedStatement, Connection, Row, params};
 use serde_json::json;
 use uuid::Uuid;
@@ -134,9 +136,10 @@ pub(super) fn of_flow(connection: &Connection, flow: RunId, step: Option<JobId>)
 }
 
 pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
-    let pairs = Vec::from_iter(times.iter().map(|(job, due)| [job.0, due.0]));
+    let mut jobs: BTreeMap<i64, Vec<i64>> = BTreeMap::new();
+    times.iter().for_each(|(job, due)| jobs.entry(due.0).or_default().push(job.0));
     let due = || times.iter().map(|(_, due)| due.0);
-    let values = params![json!(pairs).to_string(), json!(final_states()).to_string(), json!(known).to_string(), due().min(), due().max()];
+    let values = params![json!(jobs).to_string(), json!(final_states()).to_string(), json!(known).to_string(), due().min(), due().max()];
     connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(values, read)?.collect()
 }
 
