@@ -82,10 +82,11 @@ impl Sim {
     pub fn check_rivals(&mut self) {
         for (name, data_dir) in std::mem::take(&mut self.witness.opened) {
             for rival in self.workers.iter().filter(|it| it.name == name && it.data_dir != data_dir && it.agent.is_some()) {
+                let is_of_lost_ledger = !self.witness.joined.contains(&rival.data_dir);
                 let is_out = rival.guardian.lease_end_ms() < rival.boot_us(self.now_ms) / 1_000;
                 check!(
                     OneSessionForEachName,
-                    is_out || rival.has_left(),
+                    is_out || is_of_lost_ledger || rival.has_left(),
                     "worker {name} has a session, and another one of its name has not lost its own"
                 );
             }

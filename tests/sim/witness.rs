@@ -48,6 +48,8 @@ pub struct Witness {
     closed: BTreeSet<SessionId>,
     /// New sessions that are not checked yet.
     pub opened: Vec<(WorkerId, Uuid)>,
+    /// The data directories that have had a session in this ledger.
+    pub joined: BTreeSet<Uuid>,
     /// The last start of each job, by the boot time.
     pub last_starts: BTreeMap<JobId, u64>,
     /// Runs of earlier ledgers.
@@ -114,6 +116,7 @@ impl Witness {
             self.calendars.as_mut().and_then(|oracle| oracle.command(command, reply, &before, &self.ledger));
             if let (Command::OpenSession { worker, data_dir, .. }, Reply::Session(_)) = (command, reply) {
                 self.opened.push((worker.clone(), *data_dir));
+                self.joined.insert(*data_dir);
             }
             if let (Command::EndSession { session, unstarted_after: UnixMs::MIN, .. }, Reply::Done) = (command, reply) {
                 self.closed.insert(*session);

@@ -158,8 +158,8 @@ impl<'a> Line<'a> {
         Line { runs, steps }
     }
 
-    /// The line with the highest rank gives the result: an open one, or the last that has started, or else the fire itself.
-    fn rank(&self) -> (u8, Option<UnixMs>, Option<u32>) {
+    /// The line with the highest rank gives the result: an open one, the last that has started, the fire itself, or the first repair.
+    fn rank(&self) -> (u8, Option<i64>, Option<u32>) {
         let repairs = self.runs.iter().filter(|run| is_repair(run));
         let repaired_at =
             repairs.filter_map(|run| run.flow.as_ref().map(|place| place.released_at).or(run.decided_at).or(run.finished_at)).max();
@@ -172,8 +172,9 @@ impl<'a> Line<'a> {
             () if any(|run| matches!(run.reason, Some(Reason::Calendar | Reason::Superseded))) => 1,
             () => 2,
         };
+        let order = repaired_at.map(|at| if class == 0 { -at.0 } else { at.0 });
         // A retry begins a line of its own if its job has got `fan_out` meanwhile.
-        (class, repaired_at, self.runs.iter().map(|run| run.attempt).max())
+        (class, order, self.runs.iter().map(|run| run.attempt).max())
     }
 
     fn verdict(&self, run: &Run) -> Verdict {

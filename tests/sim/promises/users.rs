@@ -346,6 +346,7 @@ impl User<'_> {
 
     fn put_calendar(&mut self, name: &str, calendar: Calendar) {
         let change = CalendarChange { name: name.into(), calendar: Some(calendar), ..CalendarChange::default() };
+        self.means(Ask::EditCalendar, EVER);
         self.send("PUT /calendars/{name}", async |engine| engine.set_calendar(change, me()).await);
     }
 

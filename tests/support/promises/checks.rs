@@ -118,7 +118,11 @@ impl<'a> Checks<'a> {
         });
         for needed in of_versions.reduce(|one, other| &one & &other).unwrap_or_default() {
             let mut earlier = self.shown_of(needed);
-            earlier.retain(|it| !it.is_manual);
+            // A fire that is moved ahead can't wait for a time that only an edit after its start has made.
+            let of_calendar = truth.story.calls.iter().filter(|call| call.ask == Ask::EditCalendar).map(|call| call.at);
+            let edits = truth.story.jobs[&truth.root(needed)].iter().map(|version| version.at).chain(of_calendar);
+            let next_edit = edits.filter(|at| *at > command.started).min();
+            earlier.retain(|it| !it.is_manual && next_edit.is_none_or(|at| it.due <= at));
             earlier.sort_by_key(|it| -it.moved_from.unwrap_or(it.due));
             let later = Vec::from_iter(earlier.extract_if(.., |it| it.moved_from.unwrap_or(it.due) > time));
             // A calendar can merge a fire into the next run, or into an earlier one, whose command is told so.

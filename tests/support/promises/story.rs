@@ -58,6 +58,7 @@ pub enum Ask {
     /// A cancellation or a skip.
     Cancel,
     PauseFolder,
+    EditCalendar,
     /// A worker is drained, stopped or forgotten.
     Drain,
 }
