@@ -69,7 +69,13 @@ impl Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
             let is_real = self.occurrences.iter().all(|work| work.without_run().is_none());
-            self.text.extend(advice_on_flow(ledger, run).filter(|_| is_real));
+            let is_lost = self.occurrences.iter().any(|work| work.cause == Some(Cause::NoRecord));
+            let advice = if is_lost {
+                Some(format!(" To run all of it again: chrono-flow run repeat {}", run.id))
+            } else {
+                advice_on_flow(ledger, run)
+            };
+            self.text.extend(advice.filter(|_| is_real));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         match kind {
@@ -211,6 +217,7 @@ fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
         (Some(Remark::Backfill { count, .. }), ..) => Some(format!("A backfill of {name} left {count} times undone")),
         (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
         (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
+        (_, Event::Missed, Some(Cause::NoRecord)) => Some(format!("{name} may not be done")),
         (_, Event::Missed, Some(Cause::Replaced)) => Some(format!("{name} keeps being replaced")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Incomplete => Some(format!("A part of {name} keeps being skipped")),
         _ => None,

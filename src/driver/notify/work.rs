@@ -9,6 +9,7 @@ use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, Times, Unix
 /// The text has this many characters of each parameter, and of the description. Webhooks get all.
 const VALUE_CHARS_MAX: usize = 100;
 const DESCRIPTION_CHARS_MAX: usize = 1_000;
+const LOST: &str = " But the record of its other steps or parts is lost, so they don't go on. Check their work.";
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Work {
@@ -83,7 +84,8 @@ impl Work {
 
     /// Completes the text about the run.
     pub(super) fn text(&self, of_run: String) -> String {
-        self.without_run().map_or(of_run + &self.facts, str::to_owned) + &self.reminder
+        let lost = if self.cause == Some(Cause::NoRecord) { LOST } else { "" };
+        self.without_run().map_or(of_run + lost + &self.facts, str::to_owned) + &self.reminder
     }
 
     pub(super) fn is_notice(&self) -> bool {

@@ -38,6 +38,10 @@ impl Healths {
         self.is_recalling
     }
 
+    pub fn is_heir(&self) -> bool {
+        self.is_heir
+    }
+
     pub fn failures(&self, job: JobId) -> u32 {
         self.of(job).map_or(0, |health| health.failures())
     }

@@ -116,6 +116,11 @@ impl JobHealth {
         self.current().next_back()
     }
 
+    /// The newest failure since the newest success.
+    pub fn newest_failure(&self) -> Option<&Undone> {
+        self.current().rfind(|it| it.verdict.concern() == Concern::Failure)
+    }
+
     /// The number of occurrences that have failed since the newest success.
     pub fn failures(&self) -> u32 {
         let kept = self.current().filter(|it| it.verdict.concern() == Concern::Failure).count();

@@ -186,6 +186,8 @@ impl Verdict {
             (Done, _) => Concern::Success,
             (Failed, _) | (Incomplete, Intent::Unwanted) => Concern::Failure,
             (Missed, _) => Concern::Missed,
+            // Its other steps will never start. The admin who ends the hold of a restore has accepted the other unknown times.
+            (Unknown, _) if self.cause == Some(Cause::NoRecord) => Concern::Missed,
             (Incomplete | Excused, Intent::GaveWay) => Concern::GaveWay,
             (Incomplete | Excused | Open | Unknown, _) => Concern::Nothing,
         }

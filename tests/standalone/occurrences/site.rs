@@ -88,6 +88,15 @@ impl Site {
         self.admin.send("POST /cluster/resume", Value::Null, 200);
     }
 
+    /// Replaces the server by one that has only the database. A backup waits until that has all runs that have ended.
+    pub fn lose_ledger(&mut self) {
+        self.client().ok("backup file");
+        self.server.kill();
+        self.server.wait_exit();
+        fs::remove_dir_all(self.place.path("data/raft")).unwrap();
+        self.start_again();
+    }
+
     pub fn client(&self) -> Admin {
         Admin::new(&self.place, self.server.address())
     }

@@ -1,11 +1,15 @@
-//! Takes over the troubles from before the ledger judged occurrences. That sends no message, and ends no alarm.
+//! Takes over the troubles from before the ledger judged occurrences. That ends no alarm, and tells only the flows that a lost
+//! ledger had open.
 
 use std::sync::Arc;
 
 use crate::occurrences::{Alarm, Detail, Remark, Report};
 use crate::state::{Ledger, blank};
-use chrono_flow_model::{Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict};
+use chrono_flow_model::{
+    Cause, Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict,
+};
 
+use super::alarms::Alarms;
 use super::work::{Origin, Work};
 
 /// The watermark is at most about this far ahead of the clock.
@@ -104,17 +108,32 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
     for (job, health) in jobs {
         let failures = health.failures();
         let is_own = |newest: &Undone| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none());
-        let own = health.newest().copied().filter(is_own);
-        if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir {
+        let lost = health.newest().copied().filter(|newest| newest.verdict.cause == Some(Cause::NoRecord) && !ledger.is_step(job));
+        let own = health.newest_failure().copied().filter(is_own);
+        if !ledger.has_job(job) {
+            continue;
+        }
+        let is_new = ledger.work.health.inherit(job, health);
+        if !ledger.health().is_heir {
             continue;
         }
         // The lost ledger has probably told it. So the recovery is sent, and so is the next failure.
-        if let Some(own) = own
+        if let Some(own) = own.filter(|_| is_new)
             && ledger.rule_for(job).is_some_and(|rule| rule.on.contains(&Event::Failure) && failures >= rule.after_failures)
         {
             ledger.notifications.troubles.entry(job).or_default().tell_again();
             keep_alarm(ledger, Event::Failure, &failed_row(ledger, job, own.run, own.times.last), &[]);
         }
+        if let Some(lost) = lost.filter(|lost| ledger.health().of(job).is_some_and(|health| !health.is_overtaken(lost.times.last))) {
+            tell_lost_flow(ledger, job, lost);
+        }
     }
     ledger.work.health.is_recalling = !is_last;
+}
+
+/// The lost ledger can't have told this.
+fn tell_lost_flow(ledger: &mut Ledger, root: JobId, lost: Undone) {
+    let run = blank(lost.run, root, ledger.jobs.get(&root), Trigger::Schedule, lost.times.last, RunState::Succeeded);
+    let work = Work { is_partial: lost.is_partial, ..Work::of(Arc::new(run), lost.verdict, ledger.watermark) };
+    Alarms(ledger).raise(&work, Event::Missed);
 }
