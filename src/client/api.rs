@@ -371,8 +371,7 @@ fn not_the_api(server: &str, response: &Response) -> Option<Failure> {
 fn lost(server: &str, failure: &net::Failure) -> Lost {
     let server = url_without_secrets(server);
     // The server's URL says more than its host.
-    let why = failure.text.strip_prefix("can't reach ").and_then(|rest| rest.split_once(": ")).filter(|(place, _)| !place.contains(' '));
-    let text = format!("can't reach {server}: {}", why.map_or(&*failure.text, |(_, why)| why));
+    let text = format!("can't reach {server}: {}", failure.without_host.as_ref().unwrap_or(&failure.text));
     match failure.cause {
         Cause::Unreachable => Lost::Unsent(text),
         Cause::Untrusted => Lost::Untrusted(text),

@@ -16,6 +16,11 @@ const FOUND_CHARS_MAX: usize = 60;
 /// How similar a known field must be to an unknown one to be suggested, from 0 (different) to 1 (equal).
 const LIKENESS_MIN: f64 = 0.82;
 
+/// `found`, if the name of a pair is wrong, and not its value.
+pub const FOUND_NAME: &str = "its name";
+/// The end of `allowed`, if a secret can take the place of a text.
+pub const SECRET_OBJECT: &str = "an object with `secret`";
+
 /// A format of texts: its name, its description, and its check.
 type Format = (&'static str, &'static str, fn(&str) -> bool);
 
@@ -255,7 +260,7 @@ fn check_object(schema: &Value, object: &Map<String, Value>, path: &str, is_secr
     for (name, value) in object {
         let path = join(&cut(name));
         let is_name = check_text(&schema["propertyNames"], name, &path, false);
-        is_name.map_err(|_| Misfit::value(&path, "its name", allowed(&schema["propertyNames"])))?;
+        is_name.map_err(|_| Misfit::value(&path, FOUND_NAME, allowed(&schema["propertyNames"])))?;
         check_within(&schema["additionalProperties"], value, &path, is_secret)?;
         bytes += name.len() + value.as_str().map_or(0, str::len);
     }
@@ -308,7 +313,7 @@ pub fn allowed(schema: &Value) -> String {
     if takes_secret(schema) && (schema["format"].is_string() || schema["x-max-bytes"].is_number()) {
         let mut text = schema.clone();
         text["type"] = "string".into();
-        return format!("{}, or an object with `secret`", allowed(&text));
+        return format!("{}, or {SECRET_OBJECT}", allowed(&text));
     }
     if takes(schema, "string") && takes(schema, "object") {
         let names: Vec<String> = properties(schema).map(|(name, _)| format!("`{name}`")).collect();

@@ -59,6 +59,7 @@ pub use occurrences::occurrence::{CauseStep, Occurrence};
 pub use occurrences::repair::{RepairRequest, Repaired};
 pub use rights::access::{Grant, Rights, Role};
 pub use rights::audit::AuditRecord;
+pub use rights::audit_object::AuditObject;
 pub use rights::identity::{AccessRule, Identity};
 pub use rights::invitation::{Invitation, InvitedWorker, NotInvited, WorkerLimits};
 pub use rights::token::Token;

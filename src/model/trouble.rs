@@ -22,6 +22,10 @@ pub struct Trouble {
     pub impact: String,
     /// What you can do.
     pub action: String,
+    /// The command in `action`. Pages show it as code.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub command: Option<String>,
 }
 
 impl Trouble {
@@ -45,5 +49,11 @@ impl Trouble {
     #[doc(hidden)]
     pub fn advise(self, action: &str) -> Trouble {
         Trouble { action: action.to_owned(), ..self }
+    }
+    /// Advice that leads to a command of the client. It is also for terminals, so the command has no backticks.
+    #[doc(hidden)]
+    pub fn advise_command(self, action: &str, arguments: &str) -> Trouble {
+        let command = format!("chrono-flow {arguments}");
+        Trouble { action: format!("{action}: {command}"), command: Some(command), ..self }
     }
 }

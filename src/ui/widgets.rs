@@ -100,15 +100,14 @@ pub fn number(count: i64) -> String {
 
 /// A trouble of the cluster, with its time, effect and advice.
 pub fn trouble(trouble: &Trouble, clock: &Clock) -> Markup {
-    // Advice is also for terminals, so its command has no backticks. The command ends with its sentence.
-    let (advice, rest) = trouble.action.find(": chrono-flow ").map_or((&*trouble.action, ""), |at| trouble.action.split_at(at + 2));
-    let (command, rest) = rest.split_at(rest.find(". ").unwrap_or(rest.len()));
+    let command = trouble.command.as_deref().unwrap_or_default();
+    let advice = trouble.action.strip_suffix(command).unwrap_or(&trouble.action);
     html! {
         div.notice.skipped role="status" data-code=(trouble.code) {
             (icon("skipped"))
             p {
                 b { (prose(&trouble.summary)) } " Since " (clock.when(trouble.since)) ". " (prose(&trouble.impact)) " " (prose(advice))
-                @if !command.is_empty() { code { (command) } (prose(rest)) }
+                @if !command.is_empty() { code { (command) } }
                 @if trouble.code.starts_with("calendar_") { " " a href="/ui/calendars" { "Open Calendars" } }
                 @if trouble.code.starts_with("target_") || trouble.code == "heartbeat_failing" {
                     " " a data-needs="admin" href="/ui/targets" { "Open Notifications" }

@@ -1,7 +1,7 @@
 //! The reason why a request has failed. It is the last line that the process writes to standard error, and becomes the error of the run.
 //! Pure.
 
-use chrono_flow_model::runs::ending::is_of_request;
+use chrono_flow_model::runs::ending::{is_of_request, of_request};
 
 /// A longer line is cut.
 const LINE_BYTES_MAX: usize = 500;
@@ -11,12 +11,12 @@ pub(super) fn of_status(status: hyper::StatusCode, expected: &[u16]) -> String {
     let name = status.canonical_reason().map(|name| format!(" {name}")).unwrap_or_default();
     let expected: Vec<String> = expected.iter().map(u16::to_string).collect();
     let expected = if expected.is_empty() { "200 to 299".to_owned() } else { expected.join(", ") };
-    format!("HTTP {}{name} (expected status: {expected})", status.as_u16())
+    of_request(format_args!("{}{name} (expected status: {expected})", status.as_u16()))
 }
 
 /// The line for a request without a whole response.
 pub(super) fn of_failure(why: &str) -> String {
-    format!("HTTP request failed: {why}")
+    of_request(format_args!("request failed: {why}"))
 }
 
 /// Finds the line in standard error. Only the process writes there, never the server.

@@ -46,7 +46,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
         found.extend(listed(&lacking).map(|jobs| {
             trouble("calendar_missing", &format!("some jobs name calendars that don't exist: {jobs}"))
                 .means("Their working days are Monday to Friday, without holidays.")
-                .advise("Remove `calendar` from these jobs, or create the calendar again: chrono-flow calendar set NAME")
+                .advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")
         }));
         found.extend(broken);
         *inner.job_health.broken_ties.locked() = found;
@@ -69,7 +69,7 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
     let locks = listed(&locks).map(|jobs| {
         trouble("lock_missing", &format!("some jobs name locks that don't exist: {jobs}"))
             .means("Such a lock admits one run at a time in the whole cluster.")
-            .advise("Remove the name from `locks`, or declare the lock: chrono-flow lock set NAME")
+            .advise_command("Remove the name from `locks`, or declare the lock", "lock set NAME")
     });
     let workers = listed(old_workers).map(|workers| {
         trouble("workers_too_old", &format!("some workers are too old for flows and locks: {workers}"))

@@ -12,7 +12,9 @@ use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction, Unfit};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, UnixMs};
+use chrono_flow_model::{
+    AuditObject, Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, UnixMs,
+};
 
 use super::flows::refusals::{Subject, names, refusal};
 
@@ -84,7 +86,8 @@ impl OccurrencesApi for EngineHandle {
                 RepairAction::RepeatOnly(_) => ("repeat_run", ", without later steps"),
                 RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } => ("repeat_run", ""),
             };
-            let object = format!("job {} {step}{extent}, due at {}, run {run}", repair.action.job().unwrap_or_default(), root.due_at);
+            let label = format!("{step}{extent}, due at {}", root.due_at);
+            let object = AuditObject::Run { job: repair.action.job().unwrap_or_default(), label: &label, run };
             let audit = self.inner.audited(&requester, action, object);
             self.inner.ask(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))), audit, Subject::default()).await?;
         }

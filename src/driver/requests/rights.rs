@@ -9,7 +9,7 @@ use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use chrono_flow_engine::api::{AuditEnd, EngineError, Requester, RightsApi};
 use chrono_flow_engine::query::recorded::IMPORTING;
 use chrono_flow_model::settings::{ACCESS, TOKEN};
-use chrono_flow_model::{AccessRule, Token};
+use chrono_flow_model::{AccessRule, AuditObject, Token};
 
 /// Maximum number of tokens and sessions.
 const TOKENS_MAX: usize = 10_000;
@@ -45,13 +45,13 @@ impl RightsApi for EngineHandle {
         let mut commands = vec![self.inner.put(TOKEN, id, token.as_ref(), &requester)?];
         let Some(token) = token else {
             let name = self.inner.shared.current().token(id).map_or(String::new(), |token| token.name.into());
-            commands.extend(self.inner.audited(&requester, TOKEN.writer.action(false), format!("{id} {name}")));
+            commands.extend(self.inner.audited(&requester, TOKEN.writer.action(false), AuditObject::Token { id, name: &name }));
             return self.inner.keep(commands).await;
         };
         commands.extend(self.inner.audited(
             &requester,
             if token.is_session() { "sign_in" } else { TOKEN.writer.action(true) },
-            format!("{id} {}", token.name),
+            AuditObject::Token { id, name: &token.name },
         ));
         let (forgotten, count) = self.inner.forgotten(&token);
         if count >= TOKENS_MAX {

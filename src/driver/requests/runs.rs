@@ -13,7 +13,7 @@ use chrono_flow_engine::gate;
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_model::{AuditObject, JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_store::{RunCursor, RunFilter};
 
 /// How long a request waits until the leader has applied `overlap`, and the pause between checks. It takes one more entry.
@@ -92,7 +92,7 @@ impl EngineHandle {
         let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
         let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
         let later = if is_flow { ", with its later steps" } else { "" };
-        commands.extend(self.inner.audited(&requester, "run_job", format!("job {job} {name}{later}, run {run}")));
+        commands.extend(self.inner.audited(&requester, "run_job", AuditObject::Run { job, label: &(name + later), run }));
         commands.extend(is_flow.then_some(Command::Flow(FlowCommand::Start { run })));
         if !parameters.is_empty() {
             commands.push(Command::SetParameters { run, parameters });

@@ -8,6 +8,8 @@ use chrono_flow_model::settings::HEALTH;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{DeliveryState, Target, Trouble, UnixMs};
 
+use super::troubles::trouble;
+
 pub fn health(ledger: &Ledger, target: &str) -> Option<Health> {
     ledger.value(HEALTH, target)
 }
@@ -48,9 +50,8 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
         let condition = health.as_ref().map_or(Condition::Works, |health| health.condition);
         let is_failing = of_queue(ledger, name, health.as_ref()).failing_since.is_some();
         let mut add = |code, what: &str, impact: &str, action: &str| {
-            let summary = format!("The notification target `{name}` {what}.");
-            let action = format!("{action}: chrono-flow target test {}", operand(name));
-            found.push(Trouble { code, subject: Some(name.into()), since: now, blocks: None, summary, impact: impact.into(), action });
+            let new = trouble(code, &format!("the notification target `{name}` {what}")).about(name).means(impact);
+            found.push(new.advise_command(action, &format!("target test {}", operand(name))));
         };
         let correct = "Correct the target, and test it. The test shows what is wrong";
         if is_failing || matches!(condition, Condition::Fails | Condition::LacksJob) {
@@ -66,14 +67,10 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
         }
     }
     let is_silent = health(ledger, HEARTBEAT).is_some_and(|health| health.condition == Condition::Fails);
-    found.extend((is_silent && ledger.announcements().heartbeat_url.is_some()).then(|| Trouble {
-        code: "heartbeat_failing",
-        subject: None,
-        since: now,
-        blocks: None,
-        summary: "The calls of `heartbeat_url` fail.".into(),
-        impact: "The external monitor raises a false alarm, or does not watch this cluster.".into(),
-        action: "The log of the leader has the reason. Correct `heartbeat_url`. The leader calls it again within a minute.".into(),
+    found.extend((is_silent && ledger.announcements().heartbeat_url.is_some()).then(|| {
+        trouble("heartbeat_failing", "the calls of `heartbeat_url` fail")
+            .means("The external monitor raises a false alarm, or does not watch this cluster.")
+            .advise("The log of the leader has the reason. Correct `heartbeat_url`. The leader calls it again within a minute.")
     }));
-    found
+    found.into_iter().map(|found| Trouble { since: now, ..found }).collect()
 }

@@ -173,7 +173,7 @@ fn leading(facts: &Facts) -> Vec<Trouble> {
         trouble("controller_away", &format!("controller {id} is unreachable"))
             .about(id)
             .means(if facts.leader.is_some() { &means } else { "The cluster needs more than half of its controllers." })
-            .advise(&format!("Start it again. If its machine is gone for good: chrono-flow cluster replace {id}"))
+            .advise_command("Start it again. If its machine is gone for good", &format!("cluster replace {id}"))
     });
     nobody.into_iter().chain(away).collect()
 }
@@ -200,7 +200,7 @@ fn deciding(facts: &Facts) -> Option<Trouble> {
 fn on_hold(backup_at: UnixMs) -> Trouble {
     trouble("on_hold", &format!("the cluster is on hold, because it was restored from a backup of {backup_at}"))
         .means("It starts no runs, sends no notifications and admits no workers.")
-        .advise("To use it in place of the original, stop the original, and then run: chrono-flow cluster resume")
+        .advise_command("To use it in place of the original, stop the original, and then run", "cluster resume")
 }
 
 fn clock(facts: &Facts) -> Vec<Trouble> {
@@ -216,7 +216,7 @@ fn clock(facts: &Facts) -> Vec<Trouble> {
         let text = format!("the clock was ahead and is now set back, so some jobs have already run for times up to {until}");
         trouble("clock_was_ahead", &text)
             .means("These jobs run again after that time. New jobs run as usual.")
-            .advise("Wait, or lift the wait: chrono-flow cluster forgive-clock. It first shows which times may run twice.")
+            .advise_command("Wait, or see which times may run twice, and lift the wait", "cluster forgive-clock")
     });
     off.into_iter().chain(was_ahead).collect()
 }
@@ -266,14 +266,14 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
         WorkerState::Unreachable if facts.leader.is_none() => return None,
         WorkerState::Unreachable if !facts.stopped.contains(id) => trouble("worker_away", &format!("worker {id} does not respond"))
             .means("The state of its runs is unknown. Jobs without overlap wait for them. Other jobs run on other workers.")
-            .advise(&format!(
-                "Start it again, with its data directory. If its machine is gone for good: chrono-flow worker forget {}",
-                operand(&id.0)
-            )),
+            .advise_command(
+                "Start it again, with its data directory. If its machine is gone for good",
+                &format!("worker forget {}", operand(&id.0)),
+            ),
         WorkerState::Draining if facts.still_drained.contains(id) => {
             trouble("worker_drained", &format!("worker {id} is back, but still drained"))
                 .means("It takes no runs.")
-                .advise(&format!("To keep it so, drain it again. To end the drain: chrono-flow worker drain --undo {}", operand(&id.0)))
+                .advise_command("To keep it so, drain it again. To end the drain", &format!("worker drain --undo {}", operand(&id.0)))
         }
         WorkerState::Blocked if worker.refusal.is_none() => {
             let why = worker.trouble.as_deref().unwrap_or("unknown reason");
@@ -436,7 +436,7 @@ fn unreached(target: &str, why: &str) -> Trouble {
     trouble("target_unreached", why)
         .about(target)
         .means("This target gets no messages from them. If a rule has no other target, the rule of the folder above it applies.")
-        .advise(&format!("Remove the name from these rules, or create or change the target: chrono-flow target set {}", operand(target)))
+        .advise_command("Remove the name from these rules, or create or change the target", &format!("target set {}", operand(target)))
 }
 
 // ---- texts
@@ -446,7 +446,7 @@ pub fn trouble(code: &'static str, summary: &str) -> Trouble {
     let mut letters = summary.trim_end_matches('.').chars();
     let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
     let summary = format!("{first}{}.", letters.as_str());
-    Trouble { code, subject: None, since: UnixMs(0), blocks: None, summary, impact: String::new(), action: String::new() }
+    Trouble { code, subject: None, since: UnixMs(0), blocks: None, summary, impact: String::new(), action: String::new(), command: None }
 }
 
 #[cfg(test)]

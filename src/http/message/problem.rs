@@ -24,11 +24,13 @@ pub struct Problem {
     pub detail: String,
     pub members: Box<Members>,
     pub headers: Vec<(HeaderName, HeaderValue)>,
+    /// The error that `detail` describes, if it is about one value. Forms use their own words for it.
+    pub misfit: Option<Box<Misfit>>,
 }
 
 impl Problem {
     pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, code, detail: detail.into(), members: Box::default(), headers: Vec::new() }
+        Problem { status, code, detail: detail.into(), members: Box::default(), headers: Vec::new(), misfit: None }
     }
 
     /// Sets fields that are not in RFC 9457.
@@ -140,7 +142,8 @@ impl From<Misfit> for Problem {
             Misfit::Missing { .. } => ("missing_field", None),
             Misfit::Value { .. } => ("invalid_value", None),
         };
-        Problem::unprocessable(code, misfit.to_string()).field(misfit.path()).with(|members| members.suggestion = suggestion)
+        let problem = Problem::unprocessable(code, misfit.to_string()).field(misfit.path()).with(|members| members.suggestion = suggestion);
+        Problem { misfit: Some(Box::new(misfit)), ..problem }
     }
 }
 

@@ -8,9 +8,9 @@ use crate::command::{Audit, Change, Command, FlowCommand, OccurrenceCommand, Rep
 use crate::maps::SettingKey;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, RequestResult, setting_bytes};
-use chrono_flow_model::AuditRecord;
 use chrono_flow_model::rights::audit;
 use chrono_flow_model::settings::{AUDIT_NEWEST, AUDIT_RECORD, TARGET};
+use chrono_flow_model::{AuditObject, AuditRecord};
 
 /// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
 const WAITING_MAX: u64 = 100_000;
@@ -69,7 +69,7 @@ impl Ledger {
         if let Reply::Written(written) = reply {
             let after = self.jobs.get(&written.job);
             let name = before.job.as_ref().or(after).map_or("", |job| job.head().name);
-            record.object = format!("job {} {name}", written.job).into();
+            record.object = AuditObject::Job { job: written.job, name }.to_string().into();
             record.revision_before = before.job.as_ref().map(|job| job.head().revision);
             record.revision = Some(written.revision);
             record.changed = audit::changed_fields(before.job.as_ref().map(PackedJob::spec_text), after.map(PackedJob::spec_text));

@@ -127,7 +127,7 @@ impl Reader {
             () if form::takes(schema, "integer") => {
                 let unit = Unit::of_field(name);
                 match unit.read(&text) {
-                    None if unit != Unit::Count => return Err(refuse(form::allowed(schema) + unit.alternative())),
+                    None if unit != Unit::Count => return Err(refuse(form::allowed(schema) + &unit.alternative())),
                     number => number.map(Value::from),
                 }
             }

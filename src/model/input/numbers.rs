@@ -24,15 +24,20 @@ impl Unit {
         }
     }
 
-    /// Continues "allowed: a whole number".
-    pub fn alternative(self) -> &'static str {
+    /// The way to write a number with this unit.
+    pub fn example(self) -> Option<&'static str> {
         match self {
-            Unit::Count => "",
-            Unit::Milliseconds => ", or a duration such as `500ms` or `2s`",
-            Unit::Seconds => ", or a duration in whole seconds such as `90s` or `1h30m`",
-            Unit::Days => ", or a duration in whole days such as `30d` or `4w`",
-            Unit::Bytes => ", or a size such as `512M` or `1GiB`",
+            Unit::Count => None,
+            Unit::Milliseconds => Some("a duration such as `500ms` or `2s`"),
+            Unit::Seconds => Some("a duration in whole seconds such as `90s` or `1h30m`"),
+            Unit::Days => Some("a duration in whole days such as `30d` or `4w`"),
+            Unit::Bytes => Some("a size such as `512M` or `1GiB`"),
         }
+    }
+
+    /// Continues "allowed: a whole number".
+    pub fn alternative(self) -> String {
+        self.example().map(|example| format!(", or {example}")).unwrap_or_default()
     }
 
     /// The whole number of this unit that the text means.

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Revision, RunId, SpecText, UnixMs};
+use crate::{Revision, SpecText, UnixMs};
 
 /// How many changed fields one record names.
 const CHANGED_MAX: usize = 100;
@@ -63,12 +63,6 @@ impl AuditRecord {
         text.extend(hash.iter().chain(AFTER_HASH.as_bytes()));
         self.hash = String::from_utf8(hash).unwrap_or_default().into();
         String::from_utf8(text).unwrap_or_default()
-    }
-
-    /// The run that was started, cancelled, repeated or marked. For `cancel_run`, it is the object. Otherwise it comes after the job.
-    pub fn run(&self) -> Option<RunId> {
-        let is_of_run = matches!(&*self.action, "run_job" | "cancel_run" | "repeat_run" | "mark_done");
-        self.object.rsplit(' ').next().filter(|_| is_of_run)?.parse().ok().map(RunId)
     }
 
     /// Whether the record matches its hash.

@@ -2,6 +2,9 @@
 
 use crate::{Cause, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
 
+/// A format: stored runs and the reports of workers have no other sign that a run was a request.
+const REQUEST_MARK: &str = "HTTP ";
+
 pub fn sentence(run: &Run) -> String {
     let took = match (run.started_at, run.finished_at) {
         (Some(started), Some(finished)) => format!(" after {}", span(finished.since(started))),
@@ -141,9 +144,14 @@ pub fn is_missed(run: &Run) -> bool {
     run.state == RunState::Skipped && matches!(run.reason, Some(Reason::Missed | Reason::NoWorker | Reason::Lock | Reason::Needs))
 }
 
-/// Whether the error of a run is that of an HTTP request. Then its exit code is only for programs, and people see the error instead.
+/// The error for the run of an HTTP request.
+pub fn of_request(what: std::fmt::Arguments) -> String {
+    format!("{REQUEST_MARK}{what}")
+}
+
+/// Whether an error is from [`of_request`]. Then the exit code is only for programs, and people see the error instead.
 pub fn is_of_request(error: Option<&str>) -> bool {
-    error.is_some_and(|error| error.starts_with("HTTP "))
+    error.is_some_and(|error| error.starts_with(REQUEST_MARK))
 }
 
 /// Whether a run was missed because it was decided too late. If no worker was free in time, the reason of the run says so.

@@ -61,7 +61,6 @@ impl Dialer {
     /// Connects to a server. `scheme` chooses the proxy. `is_secure` uses TLS from the beginning.
     pub async fn connect(&self, scheme: &str, host: &Host, port: u16, is_secure: bool) -> Result<Stream, Failure> {
         let proxy = self.proxies.choose(scheme, host)?;
-        let route = proxy.as_ref().map_or_else(String::new, |proxy| format!(" through the proxy in `{}`", proxy.variable));
         let connecting = async {
             let stream: Stream = match &proxy {
                 None => Box::new(connect_tcp(host, port, self.allowed).await?),
@@ -72,8 +71,13 @@ impl Dialer {
             };
             if is_secure { self.secure(stream, host).await } else { Ok(stream) }
         };
-        let late =
-            |_| Err(Cause::Unreachable.with(format!("can't reach {host}{route}: no response within {} s", self.connect_max.as_secs())));
+        let late = |_| {
+            let why = format!("no response within {} s", self.connect_max.as_secs());
+            Err(match &proxy {
+                None => Failure::unreachable(host, why),
+                Some(proxy) => Cause::Unreachable.with(format!("can't reach {host} through the proxy in `{}`: {why}", proxy.variable)),
+            })
+        };
         timeout(self.connect_max, connecting).await.unwrap_or_else(late)
     }
 

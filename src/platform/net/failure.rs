@@ -1,5 +1,6 @@
 //! The meaning of a failure: try again, wait this long, or give up.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use hyper::header::{HeaderMap, RETRY_AFTER};
@@ -15,6 +16,15 @@ pub struct Failure {
     pub cause: Cause,
     #[doc(hidden)]
     pub text: String,
+    /// Why a direct connection has failed, for callers that name the server themselves.
+    #[doc(hidden)]
+    pub without_host: Option<String>,
+}
+
+impl Failure {
+    pub(super) fn unreachable(host: impl Display, why: impl Display) -> Failure {
+        Failure { without_host: Some(why.to_string()), ..Cause::Unreachable.with(format!("can't reach {host}: {why}")) }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,7 +41,7 @@ pub enum Cause {
 
 impl Cause {
     pub fn with(self, text: impl Into<String>) -> Failure {
-        Failure { cause: self, text: text.into() }
+        Failure { cause: self, text: text.into(), without_host: None }
     }
 }
 

@@ -44,7 +44,7 @@ pub async fn connect_tcp(host: &Host, port: u16, allowed: Allowed) -> Result<Tcp
         return Err(Cause::Unreachable.with(refusal.unwrap_or_else(|| format!("{name} has no address"))));
     }
     let stream = race(alternate(addresses), TcpStream::connect).await;
-    let stream = stream.map_err(|error| Cause::Unreachable.with(format!("can't reach {name}:{port}: {error}")))?;
+    let stream = stream.map_err(|error| Failure::unreachable(format_args!("{name}:{port}"), error))?;
     // Without it, requests are only slower.
     let _ = stream.set_nodelay(true);
     Ok(stream)

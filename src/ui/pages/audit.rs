@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{calendar_link, icon, number, plural, prose, query_value, with_local_times};
+use crate::widgets::{calendar_link, icon, number, plural, prose, query_value};
+use chrono_flow_model::rights::folder_change::FolderState;
 use chrono_flow_model::settings::{self, Action};
-use chrono_flow_model::{AuditRecord, UnixMs};
+use chrono_flow_model::{AuditObject, AuditRecord, Pause, UnixMs};
 
 /// All actions, in the order of their words.
 static ACTIONS: LazyLock<Vec<Action>> = LazyLock::new(|| {
@@ -146,30 +147,38 @@ fn row(record: &AuditRecord, clock: &Clock) -> Markup {
 
 /// The name of the object, without the ids that only programs need.
 fn object(record: &AuditRecord, clock: &Clock) -> Markup {
-    let run = record.run();
-    let job = record.object.strip_prefix("job ").and_then(|rest| rest.split_once(' '));
-    let has_times = record.action.contains("skip") || record.action.ends_with("_backfill");
-    let timed = job.filter(|_| has_times).and_then(|(id, rest)| Some((id, rest.rsplit_once(", ")?)));
-    let job = job.filter(|_| record.action.ends_with("_job") || run.is_some());
-    let token = record.object.split_once(' ').filter(|_| record.action.ends_with("_token") || &*record.action == "sign_in");
-    html! {
-        @if let Some((id, name)) = job {
-            @let name = run.and_then(|run| name.strip_suffix(&format!(", run {run}"))).unwrap_or(name);
-            a href=(run.map_or_else(|| format!("/ui/jobs/{}/changes", query_value(id)), |run| format!("/ui/runs/{run}"))) { bdi { (name) } }
-        } @else if let Some((id, (name, times))) = timed {
-            @let (path, (id, times)) = times.strip_prefix("backfill ").and_then(|rest| rest.split_once(' ')).map_or(("jobs/", (id, times)), |it| ("runs?backfill=", it));
-            a href={ "/ui/" (path) (query_value(id)) } { bdi { (name) } } " " span.muted { (with_local_times(times, clock)) }
-        } @else if &*record.action == "set_calendar" {
-            a href=(calendar_link(&record.object)) { bdi { (record.object) } }
-        } @else if let Some(run) = run {
-            a href={ "/ui/runs/" (run) } { code { (run) } }
-        } @else if let Some(folder) = record.folder() {
-            a href={ "/ui/jobs?folder=" (query_value(folder)) } { bdi { (folder) } }
-            span.muted { bdi { (record.object[folder.len()..].replacen(" // ", ": ", 1)) } }
-        } @else if let Some((id, name)) = token {
-            bdi { (name) } " " code.muted { (id) }
-        } @else {
-            bdi { (record.object) }
+    let link = |href: String, name: &str| html! { a href=(href) { bdi { (name) } } };
+    let with_note = |link: Markup, note: String| html! { (link) " " span.muted { (note) } };
+    match (record.parts(), record.run(), record.folder()) {
+        (Some(AuditObject::Job { job, name }), ..) => link(format!("/ui/jobs/{job}/changes"), name),
+        (Some(AuditObject::Run { label, run, .. }), ..) => link(format!("/ui/runs/{run}"), label),
+        (Some(AuditObject::Fire { job, name, due }), ..) => {
+            with_note(link(format!("/ui/jobs/{job}"), name), format!("due at {}", clock.when(due)))
+        }
+        (Some(AuditObject::Backfill { name, backfill, from, until, .. }), ..) => {
+            with_note(link(format!("/ui/runs?backfill={backfill}"), name), format!("from {} until {}", clock.when(from), clock.when(until)))
+        }
+        (Some(AuditObject::Flow { flow, label }), ..) => html! { bdi { (label) } " " code.muted { (flow) } },
+        (Some(AuditObject::Token { id, name }), ..) => html! { bdi { (name) } " " code.muted { (id) } },
+        (None, Some(run), _) => html! { a href={ "/ui/runs/" (run) } { code { (run) } } },
+        (None, _, Some(folder)) => html! {
+            (link(format!("/ui/jobs?folder={}", query_value(folder)), folder))
+            span.muted { bdi { (pause(record.folder_state(), clock)) } }
+        },
+        _ if &*record.action == "set_calendar" => link(calendar_link(&record.object), &record.object),
+        _ => html! { bdi { (record.object) } },
+    }
+}
+
+/// The state of a folder after a change. It follows the path.
+fn pause(state: FolderState, clock: &Clock) -> String {
+    match state {
+        FolderState::Unknown => String::new(),
+        FolderState::NotPaused => ": not paused".to_owned(),
+        FolderState::Paused(Pause { until, reason }) => {
+            let until = until.map(|until| format!(" until {}", clock.when(until))).unwrap_or_default();
+            let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+            format!(": paused{until}{reason}")
         }
     }
 }

@@ -9,7 +9,9 @@ use chrono_flow_engine::query::calendars::warnings::warnings;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::limits::{BACKFILL_INSTANTS_MAX, PREVIEW_FIRES_MAX};
-use chrono_flow_model::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, RunId, UnixMs};
+use chrono_flow_model::{
+    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, RunId, UnixMs,
+};
 
 /// The number of instants in one look at the history.
 const INSTANTS_MAX: usize = 2_000;
@@ -121,6 +123,6 @@ fn find(engine: &EngineHandle, id: RunId) -> Result<Backfill, EngineError> {
 }
 
 /// A backfill in the audit.
-fn object(Backfill { id, job_id, job_name, from, until, .. }: &Backfill) -> String {
-    format!("job {job_id} {job_name}, backfill {id} from {from} until {until}")
+fn object(Backfill { id, job_id, job_name, from, until, .. }: &Backfill) -> AuditObject<'_> {
+    AuditObject::Backfill { job: *job_id, name: job_name, backfill: *id, from: *from, until: *until }
 }

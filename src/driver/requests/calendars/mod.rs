@@ -16,7 +16,7 @@ use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::{
-    Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, Job, JobId, RunId, SkipOrder, UnixMs,
+    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, Job, JobId, RunId, SkipOrder, UnixMs,
 };
 
 use super::flows::refusals::{Subject, refusal};
@@ -100,7 +100,7 @@ impl CalendarsApi for EngineHandle {
             let Due { at, moved_from } = run_to_skip(&ledger, &job, at, now)?;
             SkipOrder { job_id: job.id, at, moved_from, author: requester.author.clone() }
         };
-        let object = format!("job {} {}, due at {}", job.id, job.spec.name, order.at);
+        let object = AuditObject::Fire { job: job.id, name: &job.spec.name, due: order.at };
         let audit = self.inner.audited(&requester, SKIP.writer.action(!is_undone), object);
         let command = CalendarCommand::Skip { request, order: order.clone(), is_undone };
         self.inner.ask(Command::Calendar(command), audit, Subject { due: Some((order.at, is_undone)), ..Subject::default() }).await?;

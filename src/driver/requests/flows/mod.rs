@@ -15,7 +15,7 @@ use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
-use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, UnixMs, Values};
+use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, UnixMs, Values};
 
 use refusals::{Subject, names, refusal};
 
@@ -54,7 +54,7 @@ impl FlowsApi for EngineHandle {
     async fn resume_flow(&self, flow: &Flow, from: Option<JobId>, requester: Requester) -> Result<(), EngineError> {
         let resume = self.inner.resume_command(self.request_time().await?, flow, from, &requester).await?;
         let first = names(&self.inner.shared.current(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
-        let audit = self.inner.audited(&requester, "resume_flow", object(flow) + &first);
+        let audit = self.inner.audited(&requester, "resume_flow", object(flow, &first));
         self.inner.ask(resume, audit, Subject { has_succeeded: flow.state == RunState::Succeeded, ..Subject::default() }).await
     }
 
@@ -63,7 +63,7 @@ impl FlowsApi for EngineHandle {
             return Ok(());
         }
         let cancel = Command::Cancel { at: self.inner.clock.wall(), run: flow.id, reason: Reason::Requested };
-        self.inner.ask(cancel, self.inner.audited(&requester, "cancel_flow", object(flow)), Subject::default()).await
+        self.inner.ask(cancel, self.inner.audited(&requester, "cancel_flow", object(flow, "")), Subject::default()).await
     }
 
     async fn failed_flows(&self, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
@@ -141,6 +141,7 @@ impl EngineState {
 }
 
 /// A flow in the audit.
-fn object(flow: &Flow) -> String {
-    format!("flow {} of {}", flow.id, flow.steps.first().and_then(|root| root.job_name.as_deref()).unwrap_or_default())
+fn object(flow: &Flow, details: &str) -> String {
+    let root = flow.steps.first().and_then(|root| root.job_name.as_deref()).unwrap_or_default();
+    AuditObject::Flow { flow: flow.id, label: &format!("{root}{details}") }.to_string()
 }

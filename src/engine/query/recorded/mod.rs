@@ -12,6 +12,8 @@ use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
 use chrono_flow_store::RestoreMark;
 use chrono_flow_store::seal::{self, Opened, Settings};
 
+use super::troubles::trouble;
+
 /// Below this level, a leader of an earlier version would leave outdated settings in the database.
 pub const RECORDED_LEVEL: u32 = 4;
 pub const IMPORTING: &str = "the leader is still reading the settings from the database";
@@ -67,15 +69,10 @@ pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, 
     let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
     let advice =
         if takes_workers { "Start them, with --controllers if the address has changed" } else { "Start this server with --rpc-listen" };
-    Some(Trouble {
-        code: "workers_not_returned",
-        subject: None,
-        since: now,
-        blocks: None,
-        summary: format!("These invited workers are not connected after the restore: {names}."),
-        impact: "They get no runs. Commands that still run there are unknown, so a new run may start beside them.".into(),
-        action: format!("{advice}. If one is gone for good: chrono-flow worker revoke NAME"),
-    })
+    let found = trouble("workers_not_returned", &format!("these invited workers are not connected after the restore: {names}"))
+        .means("They get no runs. Commands that still run there are unknown, so a new run may start beside them.")
+        .advise_command(&format!("{advice}. If one is gone for good"), "worker revoke NAME");
+    Some(Trouble { since: now, ..found })
 }
 
 /// None if there are no names.

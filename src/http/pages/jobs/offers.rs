@@ -61,5 +61,5 @@ pub fn refused_targets(context: &Context, namer: &Namer, ticked: &[&str], old: O
 
 pub fn mistake(problem: &Problem) -> Mistake {
     let place = problem.members.column.zip(problem.members.length);
-    Mistake { place, ..Mistake::at(problem.field_named().unwrap_or_default(), &problem.detail) }
+    Mistake { place, misfit: problem.misfit.clone(), ..Mistake::at(problem.field_named().unwrap_or_default(), &problem.detail) }
 }

@@ -65,7 +65,16 @@ type Begun = (Client, AbortOnDropHandle<()>);
 enum Miss {
     /// The attempt with the other kind of encryption may work.
     Refused(String),
+    /// The same, but the text tells an admin what to do. A second reason would only distract.
+    Advised(String),
     Final(String),
+}
+
+impl Miss {
+    fn into_text(self) -> String {
+        let (Miss::Refused(text) | Miss::Advised(text) | Miss::Final(text)) = self;
+        text
+    }
 }
 
 pub(super) struct Login<'a> {
@@ -94,21 +103,20 @@ impl Login<'_> {
             // As in libpq, a Unix socket never uses TLS.
             Address::Socket(path) => {
                 let stream = UnixStream::connect(path).await.map_err(|error| format!("can't reach the socket: {error}"))?;
-                return self.start(&config, stream, NoTls).await;
+                return self.start(&config, stream, NoTls).await.map_err(Miss::into_text);
             }
         };
         let encryption = self.target.tls.encryption;
         let is_secure = matches!(encryption, Encryption::First | Encryption::Always);
         let first = match self.attempt(&config, address, is_secure).await {
             Ok(begun) => return Ok(begun),
-            Err(Miss::Refused(why)) if matches!(encryption, Encryption::First | Encryption::Second) => why,
-            Err(Miss::Refused(why) | Miss::Final(why)) => return Err(why),
+            Err(miss @ (Miss::Refused(_) | Miss::Advised(_))) if matches!(encryption, Encryption::First | Encryption::Second) => miss,
+            Err(miss) => return Err(miss.into_text()),
         };
-        self.attempt(&config, address, !is_secure).await.map_err(|(Miss::Refused(second) | Miss::Final(second))| match is_secure {
-            // After advice, a second reason would only distract.
-            _ if first == second || first.contains("As an admin") => first,
-            true => format!("{first}. Without TLS: {second}"),
-            false => format!("{first}. With TLS: {second}"),
+        let other = if is_secure { "Without TLS" } else { "With TLS" };
+        self.attempt(&config, address, !is_secure).await.map_err(|second| match (first, second.into_text()) {
+            (Miss::Refused(first), second) if first != second => format!("{first}. {other}: {second}"),
+            (first, _) => first.into_text(),
         })
     }
 
@@ -129,11 +137,11 @@ impl Login<'_> {
     async fn attempt(&self, config: &Config, address: SocketAddr, is_secure: bool) -> Result<Begun, Miss> {
         let (tls, mut stream) = (&self.target.tls, self.connect(address).await.map_err(Miss::Final)?);
         if !is_secure {
-            return self.start(config, stream, NoTls).await.map_err(Miss::Refused);
+            return self.start(config, stream, NoTls).await;
         }
         if !tls.is_direct && !offers_tls(&mut stream).await.map_err(Miss::Refused)? {
             return match tls.encryption {
-                Encryption::First => self.start(config, stream, NoTls).await.map_err(Miss::Final),
+                Encryption::First => self.start(config, stream, NoTls).await.map_err(|miss| Miss::Final(miss.into_text())),
                 _ => {
                     Err(Miss::Final("the server does not offer TLS. Set ssl=on there, or use sslmode=disable in a trusted network".into()))
                 }
@@ -144,7 +152,7 @@ impl Login<'_> {
         // The server expects the handshake by now, so tokio-postgres must not ask again.
         let mut config = config.clone();
         config.ssl_mode(SslMode::Require).ssl_negotiation(SslNegotiation::Direct);
-        self.start(&config, stream, handshake).await.map_err(Miss::Refused)
+        self.start(&config, stream, handshake).await
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<TcpStream, String> {
@@ -164,7 +172,7 @@ impl Login<'_> {
         Ok(stream)
     }
 
-    async fn start<S, T>(&self, config: &Config, stream: S, tls: T) -> Result<Begun, String>
+    async fn start<S, T>(&self, config: &Config, stream: S, tls: T) -> Result<Begun, Miss>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
         T: TlsConnect<S, Stream: Send + 'static>,
@@ -178,20 +186,21 @@ impl Login<'_> {
         Ok((client, AbortOnDropHandle::new(task)))
     }
 
-    fn explain(&self, error: &tokio_postgres::Error) -> String {
+    fn explain(&self, error: &tokio_postgres::Error) -> Miss {
         let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
         if let Some(error) = io.and_then(|io| io.get_ref()?.downcast_ref::<rustls::Error>()) {
-            return self.target.tls.explain(error);
+            return Miss::Refused(self.target.tls.explain(error));
         }
         let login = &self.target.login;
         let quoted = |name: Option<&str>, unknown: &str| name.map_or(unknown.into(), |name| format!("\"{}\"", name.replace('"', "\"\"")));
         let (user, database) = (quoted(login.get_user(), "USER"), quoted(login.get_dbname().or(login.get_user()), "NAME"));
         let said = describe(error);
+        let for_admin = |sql: String| Miss::Advised(format!("{said}. As an admin, run: {sql}"));
         let advice = match error.code() {
             Some(&SqlState::INSUFFICIENT_PRIVILEGE) if said.contains(&database) => {
-                format!("As an admin, run: GRANT CONNECT ON DATABASE {database} TO {user};")
+                return for_admin(format!("GRANT CONNECT ON DATABASE {database} TO {user};"));
             }
-            Some(&SqlState::INVALID_CATALOG_NAME) => format!("As an admin, run: CREATE DATABASE {database} OWNER {user};"),
+            Some(&SqlState::INVALID_CATALOG_NAME) => return for_admin(format!("CREATE DATABASE {database} OWNER {user};")),
             Some(_) if said.contains("valid client certificate") => "Add sslcert=FILE and sslkey=FILE to the URL".into(),
             Some(_) if said.contains("startup parameter") && login.get_options().is_some() => {
                 format!("Remove `options` from the URL, and use ALTER ROLE {user} SET … instead")
@@ -199,9 +208,9 @@ impl Login<'_> {
             None if said.contains("password missing") && self.target.passfile.is_some() => "No line in `passfile` matches".into(),
             None if said.contains("password missing") => "Set --database-password-file or CHRONO_FLOW_DATABASE_PASSWORD".into(),
             None if io.is_some() && self.target.tls.is_direct => "sslnegotiation=direct needs PostgreSQL 17 or later, with ssl=on".into(),
-            _ => return said,
+            _ => return Miss::Refused(said),
         };
-        format!("{said}. {advice}")
+        Miss::Refused(format!("{said}. {advice}"))
     }
 }
 
