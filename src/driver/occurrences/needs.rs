@@ -121,10 +121,11 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         }
         awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await };
 
-        // A time from before the edit counts if it is later, or stands in for this one in the same period.
+        // A time from before the edit counts if it is later. It also stands in for this one, if it is nearer to that than to the one before.
         if is_edited {
             let is_unknown = awaited.verdict.is_none() && due.moved_from.is_none();
-            let after = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
+            let before = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
+            let after = before + origin(due).since(before) / 2;
             match between(reader, job, after + 1, time).await.into_iter().rfind(|it| it.moved_from.is_none()) {
                 Some(other) => {
                     due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };

@@ -93,3 +93,17 @@ fn a_backfill_asks_about_its_own_time() {
     site.wait_backfill(&backfill);
     assert_eq!(site.done("report"), reports);
 }
+
+#[test]
+fn an_edit_of_the_schedule_lets_no_import_stand_in_for_another_day() {
+    for hours_ago in [3, 5] {
+        let site = Site::new(JOBS);
+        let imports = past_days(&site, "a/import", 4);
+        let reports = past_days(&site, "report", 1);
+        site.patch("report", json!({"wait_max_s": 1}));
+        site.backfill("a/import", &imports[1..2], "missing");
+        past_days(&site, "a/import", hours_ago);
+        site.backfill("report", &reports[1..], "missing");
+        assert_eq!(site.done("report"), reports[1..2], "only one day has its import");
+    }
+}
