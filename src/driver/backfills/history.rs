@@ -1,6 +1,7 @@
 //! Reads from the history which instants a backfill must run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
@@ -16,7 +17,7 @@ const NEIGHBOURS_MAX: u32 = 500;
 #[derive(Default)]
 pub struct Chosen {
     pub instants: Vec<Due>,
-    /// A run of the schedule or a backfill between the instants. So the schedule or the calendar was different at that time.
+    /// A run of the schedule or a backfill at another time of the span. So the schedule or the calendar was different at that time.
     pub stranger: Option<UnixMs>,
 }
 
@@ -45,8 +46,8 @@ impl Past {
     }
 }
 
-/// Filters instants, which must be in order. Fails with `EngineError::Flow` if the history can't know about one of them.
-pub async fn choose(inner: &EngineState, job: &Job, only: Only, due: &[Due]) -> Result<Chosen, EngineError> {
+/// Filters the instants of a span, which must be in order. Fails with `EngineError::Flow` if the history can't know about one of them.
+pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<UnixMs>, due: &[Due]) -> Result<Chosen, EngineError> {
     let Some((first, last)) = due.first().zip(due.last()).filter(|_| only != Only::All) else {
         return Ok(Chosen { instants: due.to_vec(), stranger: None });
     };
@@ -55,7 +56,7 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, due: &[Due]) -> 
     let ledger = inner.shared.ledger();
     let reach_ms = reach_ms(job, first.at, NEIGHBOURS_MAX);
     let (since, to) = (origins().fold(first.at, UnixMs::min) - reach_ms, origins().fold(last.at, UnixMs::max) + reach_ms);
-    let past = read(inner, job.id, since, to).await;
+    let past = read(inner, job.id, since.min(span.start), to.max(span.end - 1)).await;
     // Read last, so that it covers the rows that were deleted meanwhile. A younger job has lost none.
     let cut_at = inner.volatile.database.note(inner.store.deleted_up_to().await)?.filter(|cut_at| *cut_at >= job.created_at);
     let mut past = past?;
@@ -86,7 +87,7 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, due: &[Due]) -> 
         };
         chosen.instants.extend(is_wanted.then_some(Due { at, moved_from }));
     }
-    chosen.stranger = past.begun.range(first.at..=last.at).map(|(at, _)| *at).find(|at| !known.contains(at));
+    chosen.stranger = past.begun.keys().copied().find(|at| span.contains(at) && !known.contains(at));
     Ok(chosen)
 }
 

@@ -103,5 +103,10 @@ async fn look_ahead(inner: &EngineState, ledger: &Ledger, open: &OpenBackfill) -
     let mut rest = instants(ledger, &job, open.as_of, open.progress.created_at, from..until);
     let due: Vec<_> = rest.by_ref().take(INSTANTS_MAX).collect();
     let until = rest.next().map_or(until, |next| next.at);
-    Ok(Ahead { from, until, instants: history::choose(inner, &job, only, &due).await?.instants.into(), read_at: Instant::now() })
+    Ok(Ahead {
+        from,
+        until,
+        instants: history::choose(inner, &job, only, from..from, &due).await?.instants.into(),
+        read_at: Instant::now(),
+    })
 }

@@ -24,6 +24,7 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
     check(&ledger, &job, &request, now)?;
     let mut preview = BackfillPreview { from, until, warnings: warnings(&ledger, &job, &request, now), ..BackfillPreview::default() };
     let (mut rest, mut stranger) = (instants(&ledger, &job, UnixMs::MAX, now, from..until).peekable(), None);
+    let mut span = from..from;
     while rest.peek().is_some() {
         let due: Vec<_> = rest.by_ref().take(INSTANTS_MAX).collect();
         preview.due += due.len() as u64;
@@ -31,7 +32,8 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
             let cause = format!("the job is due more than {BACKFILL_INSTANTS_MAX} times from {from} until {until}, which is the limit");
             return Err(FlowError::new("backfill_too_large", cause, "Split the time into several backfills").at("from").into());
         }
-        let chosen = history::choose(inner, &job, request.only, &due).await?;
+        span = span.end..rest.peek().map_or(until, |next| next.at);
+        let chosen = history::choose(inner, &job, request.only, span.clone(), &due).await?;
         preview.total += chosen.instants.len() as u64;
         preview.last = chosen.instants.last().map(|due| due.at).or(preview.last);
         preview.instants.extend(chosen.instants.into_iter().map(|due| due.at).take(PREVIEW_FIRES_MAX as usize - preview.instants.len()));
