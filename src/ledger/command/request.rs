@@ -53,4 +53,6 @@ pub enum Unfit {
     RepairedMeanwhile,
     /// The edges of the first selected step don't hold.
     ParentNotDone,
+    /// The parts of this step that have succeeded had other values than later steps would get.
+    ValuesChanged(JobId),
 }

@@ -103,3 +103,23 @@ fn a_fan_out_that_a_pause_has_cut_short_is_not_missing() {
     assert_eq!([0, 1, 2, 3].map(|part| site.started(&format!("a/sum.{part}"))), [[due]; 4]);
     site.hears("ops", &[]);
 }
+
+#[test]
+fn a_resume_gives_no_part_another_value_than_the_step_after_it() {
+    let site = Site::new(
+        "{name: list}
+         {name: sum, after: [list], fan_out: {shards: 2}, parameters: {WHO: null}}
+         {name: send, after: [sum], parameters: {WHO: null}}",
+    );
+    site.set_values("list", "WHO=old");
+    site.set("sum.1", "fail");
+    let due = site.run_to("list", "failed");
+    site.clear("sum.1", "fail");
+    site.set_values("list", "WHO=new");
+    site.ask("repeat", "list", due, json!({"only": "list"}), 202);
+    site.ends("list", due, "failed");
+    assert_eq!(site.ask("resume", "list", due, json!({}), 409)["code"], "values_changed");
+    site.ask("resume", "list", due, json!({"from": "sum"}), 202);
+    site.ends("list", due, "done");
+    assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).join(" ")), ["old new", "new", "new"]);
+}

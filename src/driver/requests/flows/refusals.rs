@@ -113,6 +113,12 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
             "a parent of this step has not ended as `after` demands",
             "Repeat from that parent, or mark it as done",
         ),
+        Unfit::ValuesChanged(step) => FlowError::new(
+            "values_changed",
+            "an earlier step has written other values since some parts of this step succeeded",
+            "Run all its parts again, with `from`",
+        )
+        .about(names(ledger, [step])),
         Unfit::NoSuchStep => FlowError::no_such_step(),
         Unfit::Overlaps => {
             FlowError::new("flow_overlaps", "another run of the root is open, and its `overlap` forbids a second one", "Wait for its end")

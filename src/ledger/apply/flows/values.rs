@@ -79,6 +79,13 @@ impl Ledger {
         true
     }
 
+    /// Whether some parts of a step have succeeded with values that an earlier step has since replaced.
+    pub(crate) fn has_outdated_parts(&self, id: RunId, flow: &Group, step: u32) -> bool {
+        let parts = self.parts_of(id, step).filter(|parts| parts.members.iter().any(|part| part.has_succeeded()));
+        let mut given = parts.into_iter().flat_map(|parts| parts.parameters.as_deref()).flatten();
+        given.any(|(name, old)| nearest_writers(flow, step as usize, name).iter().any(|writer| writer.values[name].as_ref() != Some(old)))
+    }
+
     /// None for a run without ancestors.
     fn values_for(&self, run: &OpenRun) -> Option<Result<Values, String>> {
         let place = self.membership(run.id).filter(|place| place.step > 0)?;

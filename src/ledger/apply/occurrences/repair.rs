@@ -38,6 +38,12 @@ impl Ledger {
         self.has_made(request) && matches!(self.requests.get(&request.id), Some((_, RequestResult::Resumed)))
     }
 
+    /// Whether a recent repair has done all the work of a job's root for this time.
+    #[doc(hidden)]
+    pub fn is_repaired(&self, job: JobId, due: UnixMs) -> bool {
+        self.work.repairs.verdict((self.root_of(job), due)).is_some_and(|verdict| !verdict.has_work_left())
+    }
+
     /// Once an occurrence is done, none of its earlier flows can be resumed. `verdict` is None if the repair never started.
     pub(super) fn repair_ended(&mut self, turn: &Turn, occurrence @ (root, due): (JobId, UnixMs), verdict: Option<Verdict>) {
         self.work.repairs.note(turn.index, occurrence, verdict);
@@ -96,8 +102,19 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
     }
     if ledger.level() >= OCCURRENCES && !mutation::is(Mutation::RepairsTwice) {
         check_other_repairs(ledger, repair, &flow)?;
+        check_values(ledger, repair, &flow)?;
     }
     Ok(flow)
+}
+
+/// The rest of a fan-out gets the values that its other parts had. Later steps would get the newer ones.
+fn check_values(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Unfit> {
+    let is_marked = |step: &Member| matches!(repair.action, RepairAction::MarkDone { job, .. } if job == step.job);
+    let mut steps = flow.members.iter().zip(repair.action.select(flow)).zip(0..);
+    let outdated = steps.find(|((step, selection), number)| {
+        *selection == Selection::Rest && !is_marked(step) && ledger.has_outdated_parts(repair.flow, flow, *number)
+    });
+    outdated.map_or(Ok(()), |((step, _), _)| Err(Unfit::ValuesChanged(step.job)))
 }
 
 /// One repair of an occurrence runs at a time, and none repeats the work of another one unasked.
