@@ -55,7 +55,7 @@ tests:
         exp_alerts: &failing
           - exp_labels: { severity: warning, job: chrono-flow, job_name: backup }
             exp_annotations:
-              summary: The last 3 runs of backup did not succeed.
+              summary: The work of backup has failed 3 times in a row.
               description: "`chrono-flow job show 'backup'` shows the runs. `chrono-flow run logs RUN` shows their output."
       - alertname: ChronoFlowJobFailing
         eval_time: 5m

@@ -47,7 +47,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The last {{ $value }} runs of {{ $labels.job_name }} did not succeed.
+          summary: The work of {{ $labels.job_name }} has failed {{ $value }} times in a row.
           description: "`chrono-flow job show '{{ $labels.job_name }}'` shows the runs. `chrono-flow run logs RUN` shows their output."
 
       - alert: ChronoFlowJobOverdue

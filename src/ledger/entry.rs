@@ -62,7 +62,8 @@ impl Command {
                 | OccurrenceCommand::Recall { .. }
                 | OccurrenceCommand::Remind { .. }
                 | OccurrenceCommand::Overdue { .. }
-                | OccurrenceCommand::NewestDone(_),
+                | OccurrenceCommand::NewestDone(_)
+                | OccurrenceCommand::Lost { .. },
             ) => OCCURRENCES,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
             Command::Tell(

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{
     Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive,
-    Group, Import, Imported, Lane, Ledger, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply, Request,
-    Skip, WaitingFate, Write, decode_entry, encode_entry,
+    Group, Import, Imported, Lane, Ledger, LostWork, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply,
+    Request, Skip, WaitingFate, Write, decode_entry, encode_entry,
 };
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
@@ -323,6 +323,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
             overtaken: vec![job],
         }))
     };
+    let lost = LostWork { run: ledger.run(run).unwrap(), verdict, is_manual: false, is_partial: true, is_overtaken: false };
     let commands = [
         repair(1, RepairAction::MarkDone { job, note: "n".into(), values: values.clone() }),
         repair(2, RepairAction::RepeatFrom(job)),
@@ -333,6 +334,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
         OccurrenceCommand::Remind { at, jobs: vec![job] },
         OccurrenceCommand::Overdue { at, steps: vec![(run, 1)] },
+        OccurrenceCommand::Lost { at, work: vec![lost], is_last: true },
     ];
     [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).collect()
 }

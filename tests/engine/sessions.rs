@@ -161,7 +161,7 @@ fn runs_that_ended_under_a_lost_ledger_get_no_further_attempt() {
 
 #[test]
 fn the_row_of_a_root_says_that_its_steps_were_lost_with_a_ledger() {
-    for trigger in [Trigger::Schedule, Trigger::Retry, Trigger::Backfill, Trigger::Repeat, Trigger::Resume] {
+    for trigger in [Trigger::Schedule, Trigger::Manual, Trigger::Retry, Trigger::Backfill, Trigger::Repeat, Trigger::Resume] {
         for (has_step, expected) in [(true, Verdict::NO_RECORD), (false, Verdict::DONE)] {
             let mut world = World::new(DAY);
             world.apply(vec![Command::Raise { level: 7 }]);

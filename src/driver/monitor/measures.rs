@@ -90,7 +90,9 @@ impl EngineState {
 
     /// Reads the last successes that this controller has not seen, or can't judge from a single run.
     async fn recall(&self, jobs: &[JobId]) {
-        for &job in jobs {
+        // Each request begins at another job, so that one with a long search can't hold up those behind it.
+        let (earlier, later) = jobs.split_at(self.clock.wall().0 as usize % jobs.len().max(1));
+        for &job in later.iter().chain(earlier) {
             let Some(doubts) = self.job_health.doubts(job) else { continue };
             let mut reader = Reader { is_from_ledger: !self.volatile.database.works(), ..Reader::lenient(self) };
             if let Ok(done) = reader.newest_done(job, None).await {
@@ -105,7 +107,11 @@ impl EngineState {
         let measure = |id: &JobId| {
             let packed = ledger.packed_job(*id)?;
             let job = search::as_it_fires(ledger, packed);
-            let missed = troubles.get(id).and_then(|health| health.missed());
+            // The metric of its parent raises the alert for the cause.
+            let follows_parent = |health: &&Arc<JobHealth>| {
+                health.newest().is_some_and(|it| it.verdict.follows_parent()) && ledger.parents_of(*id).any(|it| troubles.contains_key(&it))
+            };
+            let missed = troubles.get(id).filter(|health| !follows_parent(health)).and_then(|health| health.missed());
             let has_started = |run: &&Arc<OpenRun>| {
                 self.volatile.runs.has_started(run.id)
                     && Some(run.scheduled_at) >= missed

@@ -68,14 +68,7 @@ impl Letter {
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            let is_real = self.occurrences.iter().all(|work| work.without_run().is_none());
-            let is_lost = self.occurrences.iter().any(|work| work.cause == Some(Cause::NoRecord));
-            let advice = if is_lost {
-                Some(format!(" To run all of it again: chrono-flow run repeat {}", run.id))
-            } else {
-                advice_on_flow(ledger, run)
-            };
-            self.text.extend(advice.filter(|_| is_real));
+            self.text.extend(advice(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         match kind {
@@ -103,15 +96,35 @@ impl Letter {
     }
 }
 
-fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
+/// The next step for the reader. A message can wait, so this goes by the ledger as it is now.
+fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
+    if work.is_some_and(|work| work.without_run().is_some()) {
+        return None;
+    }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
+    }
+    if ledger.is_repaired(run.job_id, run.scheduled_at) {
+        return Some(" It has been repaired since.".to_owned());
+    }
+    if work.is_some_and(|work| work.result == OccurrenceResult::Unknown) {
+        let repair = match run.skipped_from {
+            Some(_) => "a backfill with `only: all`".to_owned(),
+            None => format!("chrono-flow run repeat {}", run.id),
+        };
+        return Some(format!(" Check its work. To run all of it for that time: {repair}"));
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
         Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
         None if ledger.level() < OCCURRENCES => None,
-        None if run.state.is_failure() => Some(format!(" To run it again for the same time: chrono-flow run repeat {}", run.id)),
+        None if run.state.is_failure() && ledger.is_open_at(run.job_id, run.scheduled_at) => Some(" A repair has begun.".to_owned()),
+        None if run.state.is_failure() => {
+            // The steps before it have succeeded.
+            let is_step = run.flow.as_ref().is_some_and(|place| place.step > 0);
+            let from = if is_step { format!(" --from {}", run.job_id) } else { String::new() };
+            Some(format!(" To run it again for the same time: chrono-flow run repeat {}{from}", run.id))
+        }
         None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
         None => Some(match run.skipped_from {
             Some(first) => format!(
@@ -217,7 +230,7 @@ fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
         (Some(Remark::Backfill { count, .. }), ..) => Some(format!("A backfill of {name} left {count} times undone")),
         (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
         (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
-        (_, Event::Missed, Some(Cause::NoRecord)) => Some(format!("{name} may not be done")),
+        (_, Event::Missed, _) if work.result == OccurrenceResult::Unknown => Some(format!("{name} may not be done")),
         (_, Event::Missed, Some(Cause::Replaced)) => Some(format!("{name} keeps being replaced")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Incomplete => Some(format!("A part of {name} keeps being skipped")),
         _ => None,

@@ -4,12 +4,12 @@ use serde::Serialize;
 
 use chrono_flow_ledger::{Detail, Ledger, Remark};
 use chrono_flow_model::schedule::{Due, LocalClock};
-use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, Times, UnixMs};
+use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, UnixMs};
 
 /// The text has this many characters of each parameter, and of the description. Webhooks get all.
 const VALUE_CHARS_MAX: usize = 100;
 const DESCRIPTION_CHARS_MAX: usize = 1_000;
-const LOST: &str = " But the record of its other steps or parts is lost, so they don't go on. Check their work.";
+const LOST: &str = " But the record of its other steps or parts is lost, so they don't go on.";
 
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct Work {
@@ -53,7 +53,10 @@ impl Work {
                 clock.zone_name()
             );
         }
-        let parameters = Vec::from_iter(detail.parameters.iter().map(|(name, value)| format!("{name}={:?}", cut(value, VALUE_CHARS_MAX))));
+        if detail.verdict.cause == Some(Cause::NoRecord) && run.state == RunState::Succeeded {
+            facts.insert_str(0, LOST);
+        }
+        let parameters = Vec::from_iter(detail.parameters.iter().map(|(name, value)| format!("{name}={}", quoted(value))));
         if !parameters.is_empty() {
             facts += &format!(" Parameters: {}.", parameters.join(", "));
         }
@@ -84,8 +87,7 @@ impl Work {
 
     /// Completes the text about the run.
     pub(super) fn text(&self, of_run: String) -> String {
-        let lost = if self.cause == Some(Cause::NoRecord) { LOST } else { "" };
-        self.without_run().map_or(of_run + lost + &self.facts, str::to_owned) + &self.reminder
+        self.without_run().map_or(of_run + &self.facts, str::to_owned) + &self.reminder
     }
 
     pub(super) fn is_notice(&self) -> bool {
@@ -120,6 +122,12 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
         }
         Some(Remark::Left(_) | Remark::CutOff | Remark::Inherited) | None => String::new(),
     }
+}
+
+/// A value on one line. `{:?}` would also escape the combining marks of many scripts.
+fn quoted(value: &str) -> String {
+    let escaped = |c: char| if c.is_control() || c == '"' { c.escape_default().to_string() } else { c.to_string() };
+    format!("\"{}\"", String::from_iter(cut(value, VALUE_CHARS_MAX).chars().map(escaped)))
 }
 
 fn cut(text: &str, chars_max: usize) -> String {

@@ -1,9 +1,11 @@
 //! Reads occurrences from the ledger and the database (PROTOCOL K).
 //!
 //! - `reader` collects all runs of an occurrence. `list` makes pages of them.
-//! - The leader gives the ledger what only the history knows: `needs` the occurrences that runs wait for, and `recall` earlier troubles.
+//! - The leader gives the ledger what only the history knows: `needs` the occurrences that runs wait for, `recall` earlier troubles,
+//!   and `lost` the work that was open in a lost ledger.
 
 pub mod list;
+mod lost;
 pub mod needs;
 pub mod reader;
 pub mod recall;

@@ -9,7 +9,7 @@ use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, OccurrenceCommand};
-use chrono_flow_model::{Cause, JobHealth, JobId, RunState};
+use chrono_flow_model::{JobHealth, JobId, RunState};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 use super::reader::Reader;
@@ -40,6 +40,7 @@ async fn supply(inner: &EngineState) -> anyhow::Result<()> {
         (jobs, after) = Reader::strict(inner).troubles(last, JOBS_MAX).await?;
         inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Recall { jobs, is_last: after.is_none() })]).await?;
     }
+    super::lost::supply(inner).await?;
     let doubted = Vec::from_iter(inner.shared.current().health().doubted().take(JOBS_MAX as usize));
     let mut jobs = Vec::new();
     for job in doubted {
@@ -52,19 +53,12 @@ async fn supply(inner: &EngineState) -> anyhow::Result<()> {
 }
 
 impl Reader<'_> {
-    /// The health of the next jobs that are in trouble, whose last run has failed or whose last flow was lost, and of their flows. Returns
-    /// the job to go on after.
+    /// The health of the next jobs that are in trouble or whose last run has failed, and of their flows. Returns the job to go on after.
     pub async fn troubles(&mut self, after: JobId, limit: u32) -> Result<(Vec<(JobId, JobHealth)>, Option<JobId>), EngineError> {
         let failures = Vec::from_iter(RunState::ALL.into_iter().filter(|state| state.is_failure()));
         let mut failing = BTreeSet::from_iter(self.inner.store.failing_jobs(&failures, after, limit).await?);
         failing.extend(self.ledger.health().iter().map(|(job, _)| job).filter(|job| *job > after).take(limit as usize));
-        // Any flow can have been open in the ledger before this one.
-        let may_be_lost = self.ledger.health().is_heir() && self.ledger.health().is_recalling();
-        let roots = Vec::from_iter(self.ledger.roots_after(after).take(if may_be_lost { limit as usize } else { 0 }));
-        let last = BTreeSet::from_iter(failing.iter().chain(&roots).copied()).into_iter().take(limit as usize).last();
-        failing.extend(self.last(&roots).await?.iter().filter(|it| it.cause == Some(Cause::NoRecord)).map(|it| it.job_id));
-        failing.retain(|job| Some(*job) <= last);
-
+        let failing = Vec::from_iter(failing.into_iter().take(limit as usize));
         let unrecorded = self.ledger.unrecorded().filter(|(_, run)| after == JobId(0) && run.state.is_failure()).map(|(_, run)| run.job_id);
         let with_flow = |job: JobId| [job, self.ledger.root_of(job)].into_iter().chain(self.ledger.later_steps(job));
         let jobs = failing.iter().copied().chain(unrecorded).flat_map(with_flow);
@@ -80,6 +74,6 @@ impl Reader<'_> {
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);
             found.extend(Some(health).filter(|it| it.newest().is_some()).or(repaired).map(|health| (job, health)));
         }
-        Ok((found, last))
+        Ok((found, failing.last().copied()))
     }
 }

@@ -129,6 +129,7 @@ impl Ledger {
     pub(super) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
         let next = self.next_attempt(run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
+        let is_adopted = self.work.adopted.contains_key(&run.id);
         if matches!(next, Next::Quarantine) {
             outcome.reason = Some(Reason::Quarantined);
         }
@@ -137,6 +138,7 @@ impl Ledger {
             if let Some(parameters) = parameters {
                 self.parameters.insert(next.id, parameters);
             }
+            self.work.adopted.extend(is_adopted.then_some((next.id, ())));
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
             self.note_retry(run.id, next.id);
             self.defer_end(turn, run.id, next.id);

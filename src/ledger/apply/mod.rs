@@ -178,6 +178,9 @@ impl Ledger {
         if self.parameters.contains_key(&run.id) || run.job(self).is_some_and(PackedJob::may_have_parameters) {
             self.keep_parameters(run.id);
         }
+        if self.work.adopted.contains_key(&run.id) {
+            self.work.adopted.remove(&run.id);
+        }
         self.forget_early(run.id);
         self.open.remove(&run.id);
         self.open_of_job.remove(&(run.job, run.id));

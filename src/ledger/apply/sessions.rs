@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::command::{Assign, Command, Effect, ForeignRun, Reply};
 use crate::packed::{Head, PackedJob};
 use crate::state::{Assignment, Ledger, OpenRun, Session};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
@@ -100,6 +101,9 @@ impl Ledger {
         // The lost ledger may have started the next attempt, so this one does not.
         run.cancel = has_ended.then_some(Reason::Superseded);
         turn.touch(Effect::Run(id));
+        if self.level() >= OCCURRENCES {
+            self.work.adopted.insert(id, ());
+        }
         self.index_locks(&run);
         self.open_of_job.insert((run.job, id), ());
         self.open.insert(id, Arc::new(run));

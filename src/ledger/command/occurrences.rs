@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::groups::Group;
 use crate::occurrences::Awaited;
-use chrono_flow_model::{JobHealth, JobId, RunId, UnixMs, Values};
+use chrono_flow_model::{JobHealth, JobId, Run, RunId, UnixMs, Values, Verdict};
 
 use super::request::Request;
 
@@ -32,6 +32,23 @@ pub enum OccurrenceCommand {
     },
     /// For jobs whose repairs or manual runs have failed: the newest time that is done in the history.
     NewestDone(Vec<(JobId, Option<UnixMs>)>),
+    /// The work that was open in the backup or the ledger before this one.
+    Lost {
+        at: UnixMs,
+        work: Vec<LostWork>,
+        is_last: bool,
+    },
+}
+
+/// An occurrence whose result is unknown.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct LostWork {
+    pub run: Run,
+    pub verdict: Verdict,
+    pub is_manual: bool,
+    pub is_partial: bool,
+    /// A later time of its job is done.
+    pub is_overtaken: bool,
 }
 
 /// Opens a flow that has ended for another round (PROTOCOL K4).

@@ -1,7 +1,7 @@
 //! The result of a fan-out (PROTOCOL I3), and the verdicts on the steps of a flow (K1).
 
 use chrono_flow_model::runs::flow::{flow_result, is_failed_part};
-use chrono_flow_model::{Cause, OccurrenceResult, Outcome, Reason, RunId, RunState, UnixMs, Verdict};
+use chrono_flow_model::{Cause, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, UnixMs, Verdict};
 
 use super::round::RoundKind;
 use super::state::{End, FlowState, Group, GroupId, Member};
@@ -10,6 +10,13 @@ use super::state::{End, FlowState, Group, GroupId, Member};
 const NAMED_MAX: usize = 5;
 
 impl End {
+    /// The end of a run that has its row.
+    #[doc(hidden)]
+    pub fn of(run: &Run) -> End {
+        let Run { id, attempt, state, reason, started_at, .. } = *run;
+        End { run: id, attempt, state, reason, started_at, finished_at: run.finished_at.unwrap_or(run.scheduled_at) }
+    }
+
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict::of_try(self.state, self.reason, self.started_at.is_some())
     }

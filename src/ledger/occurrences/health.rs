@@ -20,7 +20,7 @@ pub struct Healths {
     doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.
     pub(crate) is_recalling: bool,
-    /// Those troubles may have been told by a lost ledger.
+    /// A lost ledger may have told those troubles. Ends when this one has taken in the work which that one had open.
     pub(crate) is_heir: bool,
 }
 
@@ -99,7 +99,7 @@ impl Healths {
     }
 
     fn is_ahead(&self, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
-        self.is_recalling || oldest_open.is_some_and(|open| open < done)
+        self.is_recalling || self.is_heir || oldest_open.is_some_and(|open| open < done)
     }
 
     /// Takes over a trouble from the past, unless a later success has ended it. Returns whether it is new to the ledger.

@@ -48,6 +48,9 @@ pub(crate) struct WorkState {
     /// The time since which a step has had its parents, if that is before its revision.
     #[serde(deserialize_with = "read_map")]
     pub joined: OrdMap<JobId, UnixMs>,
+    /// The open runs that a lost ledger has begun, and their retries (PROTOCOL C7).
+    #[serde(deserialize_with = "read_map")]
+    pub adopted: OrdMap<RunId, ()>,
     /// The last invariant that did not hold.
     pub broken: Option<(UnixMs, Box<str>)>,
 }

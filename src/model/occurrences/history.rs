@@ -55,6 +55,9 @@ pub fn needs_parts(run: &Run) -> bool {
 /// `runs` must have each run once. With a run, it needs the others of its job and due time, and the steps of its flow.
 pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let places = places(&runs);
+    // A step that has outlived its flow is a family of its own (PROTOCOL C7).
+    let strays = runs.iter().filter(|run| run.flow.is_none() && edges.has_parents(run.job_id));
+    let strays = BTreeSet::from_iter(strays.map(|run| (run.job_id, run.scheduled_at)));
     let mut families: BTreeMap<FamilyId, Vec<(RunId, Run)>> = BTreeMap::new();
     for ((family, line), run) in places.into_iter().zip(runs) {
         families.entry(family).or_insert_with(|| Vec::with_capacity(1)).push((line, run));
@@ -71,6 +74,7 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
                 occurrences.push(earlier);
             }
         }
+        occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || runs.iter().any(|(_, run)| run.job_id == it.job_id));
         Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() }
     };
     families.into_iter().map(family).collect()
@@ -202,11 +206,20 @@ impl<'a> Line<'a> {
             let verdict = if *step == 0 { Verdict::of_flow(&verdicts) } else { *verdicts.get(*step as usize)? };
             Some(self.occurrence(run, verdict))
         });
-        let without_runs = planned.into_iter().zip(&verdicts).skip(1).filter_map(|(step, verdict)| {
-            let of_root = self.occurrence(first, *verdict);
+        let unstarted = planned.into_iter().zip(verdicts.iter().copied()).skip(1);
+        let lost = self.lost_steps(first, edges).map(|step| (step, Verdict::NO_RECORD));
+        let without_runs = unstarted.chain(lost).filter_map(|(step, verdict)| {
+            let of_root = self.occurrence(first, verdict);
             Some(Occurrence { job_id: step.job_id?, job_name: step.job_name?, parameters: BTreeMap::new(), started_at: None, ..of_root })
         });
         own.chain(without_runs).map(|occurrence| Occurrence { is_manual, is_partial, moved_from: first.moved_from, ..occurrence }).collect()
+    }
+
+    /// The steps without a row, if a recorded flow lacks some. Only today's edges can name them.
+    fn lost_steps(&self, root: &Run, edges: &impl Edges) -> impl Iterator<Item = JobStep> {
+        let lacks_rows = root.flow.as_ref().is_some_and(|place| place.step == 0 && place.steps as usize > self.steps.len());
+        let steps = if lacks_rows { edges.steps_at(root.job_id, root.scheduled_at) } else { Vec::new() };
+        steps.into_iter().filter(|step| self.steps.values().all(|run| Some(run.job_id) != step.job_id))
     }
 
     /// The verdicts on the recorded steps, and on the planned ones that a root without a flow has not started.

@@ -66,6 +66,7 @@ fn skipped(run: &Run) -> String {
         (Some(Reason::Missed), None) => "It was missed, because the scheduler was down or could not start runs when it was due.".to_owned(),
         (Some(Reason::NoWorker), Some(cause)) => format!("It was skipped, because {}: {cause}.", because(Reason::NoWorker)),
         (Some(Reason::Unknown), _) => "It is unknown whether it ran, because the server was restored from an earlier backup.".to_owned(),
+        (Some(Reason::FlowLost), _) => "It is unknown whether it ran, because the record of its flow is lost.".to_owned(),
         (Some(Reason::Requested), None) => "It was skipped, because somebody asked to skip it.".to_owned(),
         (Some(reason @ (Reason::Overlap | Reason::Paused)), _) => format!("It was skipped, because {}.", because(reason)),
         (Some(reason), _) => format!("It was skipped, because {}.", own_cause.unwrap_or(because(reason))),

@@ -181,15 +181,19 @@ impl Verdict {
         self.result != Done && self.cause != Some(Cause::NotNeeded)
     }
 
+    /// Whether a step with this verdict only shares the trouble of its parent, if that has one.
+    pub fn follows_parent(self) -> bool {
+        self.cause == Some(Cause::Upstream) || self.result == Unknown
+    }
+
     pub fn concern(self) -> Concern {
         match (self.result, self.intent()) {
             (Done, _) => Concern::Success,
             (Failed, _) | (Incomplete, Intent::Unwanted) => Concern::Failure,
-            (Missed, _) => Concern::Missed,
-            // Its other steps will never start. The admin who ends the hold of a restore has accepted the other unknown times.
-            (Unknown, _) if self.cause == Some(Cause::NoRecord) => Concern::Missed,
+            // Unknown work may be undone, and does not go on by itself.
+            (Missed | Unknown, _) => Concern::Missed,
             (Incomplete | Excused, Intent::GaveWay) => Concern::GaveWay,
-            (Incomplete | Excused | Open | Unknown, _) => Concern::Nothing,
+            (Incomplete | Excused | Open, _) => Concern::Nothing,
         }
     }
 

@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use crate::disk::Loss;
+use crate::mending::Mend;
 use crate::sim::Sim;
 
 use super::coverage::{Coverage, fields_set};
@@ -86,11 +87,16 @@ impl Sim {
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
             check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?}");
             let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
-            let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && ledger.unrecorded_len() == 0 && is_back;
+            let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir();
+            let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && is_recorded && is_back;
             quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
 
             if (until_ms - self.now_ms) % 10_000 < 1_000 {
                 self.open_gates(leader);
+                // Runs that a wrong clock has opened wait for its time, and a trouble asks the admin to lift that (PROTOCOL H4).
+                if ledger.waits_until(self.now()).is_some() {
+                    self.mend_at(self.now_ms, Mend::Forgive);
+                }
             }
             roots.into_iter().for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
             ledger.open_backfills().for_each(|backfill| self.steer(leader, backfill.progress.id, BackfillAction::Resume));

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::site::{Site, assert_has, not_done, past_days, subject};
+use crate::inbox::Manner;
 use crate::server::eventually;
 
 /// A scheduled run of `a/sync` has failed, and its retry waits.
@@ -176,4 +177,22 @@ fn a_check_gets_no_success_for_a_part_of_the_work() {
     site.patch("step", json!({"is_enabled": true}));
     site.run_to("root", "done");
     assert!(check.url().ends_with(&eventually("a ping arrives", || check.taken().pop()).path));
+}
+
+#[test]
+fn a_message_that_arrives_after_the_repair_advises_no_second_one() {
+    let site = Site::new("{name: bill}");
+    let inbox = site.target("slow", "webhook");
+    inbox.set(Manner::Answers(503));
+    site.add("{name: pay, after: [bill], parameters: {WHO: नमस्ते}, notify: {to: [slow]}}");
+    site.set("pay", "fail");
+    let due = site.run_to("bill", "failed");
+    site.clear("pay", "fail");
+    site.resume("bill", due);
+    site.ends("bill", due, "done");
+    inbox.set(Manner::Answers(200));
+    let text = eventually("the message arrives", || inbox.taken().first().map(|letter| letter.json()["data"]["text"].take()));
+    assert_has(&text, "नमस्ते");
+    assert_has(&text, "It has been repaired since.");
+    assert!(!text.to_string().contains("chrono-flow run"), "{text}");
 }

@@ -231,6 +231,7 @@ fn after_a_failed_night_no_job_of_the_flow_shows_an_older_success() {
         assert_eq!(site.why(job, due)["occurrence"]["result"], result);
     }
     site.has_metric("extract", "failures", 1);
+    assert_eq!(site.metric("publish", "overdue"), Some(0.0), "one cause raises no alert for each later step");
     assert_eq!(site.metric("extract", "last_success_timestamp_seconds"), Some(success));
     for page in ["/ui/jobs", "/ui/"] {
         assert_has(site.admin.0.get(page).text, ">Failed<");

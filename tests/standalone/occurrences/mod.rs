@@ -1,7 +1,7 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
-//! `site` is their server. The topics are `alarms`, `days`, `fan_outs`, `flows`, `lists`, `marks`, `needs`, `repairs` and `restarts`.
-//! `promises` has a random history.
+//! `site` is their server. The topics are `alarms`, `days`, `fan_outs`, `flows`, `lists`, `marks`, `needs`, `repairs`, `restarts`
+//! and `unknown`. `promises` has a random history.
 
 mod alarms;
 mod days;
@@ -14,3 +14,4 @@ mod promises;
 mod repairs;
 mod restarts;
 mod site;
+mod unknown;

@@ -100,35 +100,6 @@ fn no_backfill_guesses_about_a_flow_that_was_open_in_the_backup() {
 }
 
 #[test]
-fn a_flow_that_was_lost_with_its_ledger_is_told_until_it_is_repeated() {
-    for lose in [Site::restore, Site::lose_ledger] {
-        let mut site = Site::new(
-            "{name: bill, notify: {to: [ops]}}
-             {name: pay, after: [bill]}
-             {name: mail, after: [pay]}
-             {name: other, notify: {to: [ops]}}
-             {name: later, after: [other]}",
-        );
-        site.run_to("other", "done");
-        site.set("pay", "hold");
-        let due = site.fire("bill");
-        site.wait_starts("pay", 1);
-        lose(&mut site);
-        site.clear("pay", "hold");
-        site.ends("bill", due, "unknown no_record");
-        let told = site.hears("ops", &["bill missed"]);
-        assert_eq!(told["title"], "bill may not be done");
-        assert_has(&told["text"], &format!("chrono-flow run repeat {}", site.run_id("bill", due)));
-        site.has_metric("bill", "overdue", 1);
-        assert_eq!(site.done("mail"), NEVER);
-
-        site.repeat("bill", due);
-        site.hears("ops", &["bill recovery"]);
-        assert_eq!(site.done("mail"), [due]);
-    }
-}
-
-#[test]
 fn reminders_go_on_after_a_restore() {
     let mut site = Site::new("{name: bill, notify: {to: [ops]}}");
     site.set("bill", "fail");

@@ -194,8 +194,7 @@ impl Site {
         let due = eventually("the change comes in time", || {
             lead_ms *= 2;
             let due = ((now_ms() + lead_ms) / 1_000 + 1) * 1_000;
-            let time = jiff::Timestamp::from_millisecond(due).unwrap().strftime("%-S %-M %-H %-d %-m *");
-            let changed = self.patch(job, json!({"schedule": format!("{earlier}{time}")}));
+            let changed = self.patch(job, json!({"schedule": format!("{earlier}{}", schedule_for(due))}));
             (instant_ms(&changed["effective_from"]) < due).then_some(due)
         });
         wait_until_ms(due + 1);
@@ -357,6 +356,11 @@ pub fn subject(message: &Value) -> String {
 /// The single times that a message names as not done.
 pub fn not_done(data: &Value) -> Vec<i64> {
     data["occurrences"][0]["not_done"].as_array().unwrap().iter().map(|times| instant_ms(&times["last"])).collect()
+}
+
+/// A schedule that has this time, and no other within a year.
+pub fn schedule_for(due: i64) -> String {
+    jiff::Timestamp::from_millisecond(due).unwrap().strftime("%-S %-M %-H %-d %-m *").to_string()
 }
 
 /// Gives a job a daily schedule that is not due in the next hours. Returns its last three times.

@@ -72,9 +72,13 @@ pub async fn undone_flows(visit: &Visit<'_>) -> Result<Vec<Occurrence>, Problem>
     let since = visit.now() - DAY_MS;
     // The ledger knows how many there can be. That saves most searches, above all the long one for incomplete flows.
     let kept = engine.failed_flows(None, since).await.map_or(0, |flows| flows.count as usize);
+    let is_lost =
+        |health: &JobHealth| health.newest().is_some_and(|it| it.verdict.result == OccurrenceResult::Unknown && it.times.last >= since);
+    let has_lost = engine.jobs_in_trouble(None).iter().any(|(_, health)| is_lost(health));
     let mut flows = Vec::new();
-    for result in [OccurrenceResult::Failed, OccurrenceResult::Incomplete] {
-        if flows.len() < kept {
+    for result in [OccurrenceResult::Failed, OccurrenceResult::Incomplete, OccurrenceResult::Unknown] {
+        let may_have_more = if result == OccurrenceResult::Unknown { has_lost } else { flows.len() < kept };
+        if may_have_more {
             let query = OccurrenceQuery { results: vec![result], since: Some(since), limit: UNDONE_MAX, ..OccurrenceQuery::default() };
             flows.extend(engine.occurrences(query).await?.occurrences.into_iter().filter(|it| it.step.is_some()));
         }

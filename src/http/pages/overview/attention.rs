@@ -14,7 +14,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_model::occurrences::health::Undone;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::output::last_line;
-use chrono_flow_model::{Cause, Job, JobHealth, JobId, Occurrence, OccurrenceResult, Run, RunState, Trigger, Verdict};
+use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Run, RunState, Trigger, Verdict};
 use chrono_flow_ui::pages::overview::attention::Concern;
 
 const SHOWN: usize = 20;
@@ -48,7 +48,7 @@ pub async fn find(visit: &Visit<'_>) -> Result<Attention, Problem> {
         let Some((job, newest)) = visit.job(*id).zip(health.newest()) else { continue };
         // The entry of a parent stands for the steps that only followed it.
         let mut parents = job.spec.after.iter().filter_map(|edge| engine.job_named(&edge.job));
-        if newest.verdict.cause != Some(Cause::Upstream) || !parents.any(|parent| ids.contains(&parent.id)) {
+        if !newest.verdict.follows_parent() || !parents.any(|parent| ids.contains(&parent.id)) {
             shown.push(Troubled { job, health, newest });
         }
         if shown.len() > SHOWN {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::Effect;
-use crate::groups::{Group, GroupId, Member, Seat, derived_id};
+use crate::groups::{End, Group, GroupId, Member, Seat, derived_id};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::rights::invitation;
@@ -61,7 +61,11 @@ impl Ledger {
     }
 
     fn open_flow(&mut self, root: &OpenRun, jobs: &BTreeSet<JobId>) {
-        let members = self.members_for(root.job, Some(root.id), jobs);
+        let mut members = self.members_for(root.job, Some(root.id), jobs);
+        // A retry has no flow until now if its job has just got `fan_out`. The attempt before it counts unless a part starts.
+        if let Some((before, first)) = self.work.before_retry.get(&root.id).zip(members.first_mut()) {
+            Arc::make_mut(first).last = Some(End::of(before));
+        }
         let id = derived_id(root.scheduled_at, root.id, "flow");
         let (steps, released_at) = (members.len() as u32, root.start_at);
         let membership =

@@ -26,10 +26,9 @@ impl Ledger {
         below(&self.flows.children, job)
     }
 
-    /// The first jobs of flows, in the order of their ids, from the one after `after` on.
-    pub fn roots_after(&self, after: JobId) -> impl Iterator<Item = JobId> {
-        let next = |after: &JobId| self.flows.children.range((JobId(after.0 + 1), JobId(i64::MIN))..).next().map(|(parent, _)| *parent);
-        std::iter::successors(next(&after), next).filter(|job| self.has_job(*job) && !self.is_step(*job))
+    /// The first jobs of all flows.
+    pub fn roots(&self) -> BTreeSet<JobId> {
+        self.flows.children.iter().map(|(parent, _)| *parent).filter(|job| self.has_job(*job) && !self.is_step(*job)).collect()
     }
 
     /// The jobs that name this one in `after` or `needs`.

@@ -136,26 +136,14 @@ impl Ledger {
     }
 
     /// Whether the other parts or the later steps of a run were lost with a ledger (PROTOCOL C7). Only that ledger knew when a step joined
-    /// its root, so all count that existed at the start.
+    /// its root, so all count that existed at the start. Nor does a worker know whether a manual run had a flow.
     pub(crate) fn has_lost_flow(&self, run: &OpenRun, outcome: &Outcome) -> bool {
         if self.level() < OCCURRENCES || self.membership(run.id).is_some() {
             return false;
         }
         let started_at = outcome.started_at.unwrap_or(outcome.finished_at);
         let had_steps = self.children_of(run.job).filter_map(|step| self.jobs.get(&step)).any(|step| step.head().created_at < started_at);
-        had_steps && !self.is_step(run.job) && self.is_inherited(run) || self.is_stray_part(run)
-    }
-
-    /// Whether a lost ledger has begun the work of a due time that this run without a flow belongs to.
-    fn is_inherited(&self, run: &OpenRun) -> bool {
-        let is_foreign = |first: RunId| self.rounds().all(|round| self.id_in_round(round, run.job, run.scheduled_at, 1) != first);
-        match (run.trigger, run.retry_of) {
-            _ if run.trigger == Trigger::Manual || self.backfill_of(run.id).is_some() => false,
-            (Trigger::Retry, Some(first)) if run.attempt == 2 && !run.is_by_hand => is_foreign(first),
-            // The number of a ledger is the time of its founding.
-            (Trigger::Retry, _) => run.scheduled_at.0 < self.number as i64,
-            _ => is_foreign(run.id),
-        }
+        had_steps && !self.is_step(run.job) && self.work.adopted.contains_key(&run.id) || self.is_stray_part(run)
     }
 
     /// Lets an open group start nothing more. A cancellation also stops the members that are running.

@@ -22,9 +22,7 @@ impl Ledger {
         let before = (run.trigger == Trigger::Retry).then(|| self.work.before_retry.remove(&run.id)).flatten();
         let before = before.filter(|_| !Verdict::of_run(&row).result.has_run() && !mutation::is(Mutation::LeavesFailureToRetry));
         let at = row.finished_at.unwrap_or(row.scheduled_at);
-        if !self.is_stray_part(run) {
-            turn.ended.push(Ended { source: run.id, row: before.unwrap_or(row), at, is_by_hand: run.is_by_hand });
-        }
+        turn.ended.push(Ended { source: run.id, row: before.unwrap_or(row), at, is_by_hand: run.is_by_hand });
     }
 
     /// Queues the end of fires that never had an open run.

@@ -1,15 +1,15 @@
-//! Takes over the troubles from before the ledger judged occurrences. That ends no alarm, and tells only the flows that a lost
-//! ledger had open.
+//! Takes over the troubles from before the ledger judged occurrences. That sends no message, and ends no alarm. Only the work
+//! that a lost ledger had open is news.
 
 use std::sync::Arc;
 
+use crate::apply::turn::Turn;
+use crate::command::LostWork;
 use crate::occurrences::{Alarm, Detail, Remark, Report};
 use crate::state::{Ledger, blank};
-use chrono_flow_model::{
-    Cause, Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict,
-};
+use chrono_flow_model::{Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict};
 
-use super::alarms::Alarms;
+use super::judge::judge;
 use super::work::{Origin, Work};
 
 /// The watermark is at most about this far ahead of the clock.
@@ -108,32 +108,38 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
     for (job, health) in jobs {
         let failures = health.failures();
         let is_own = |newest: &Undone| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none());
-        let lost = health.newest().copied().filter(|newest| newest.verdict.cause == Some(Cause::NoRecord) && !ledger.is_step(job));
         let own = health.newest_failure().copied().filter(is_own);
-        if !ledger.has_job(job) {
-            continue;
-        }
-        let is_new = ledger.work.health.inherit(job, health);
-        if !ledger.health().is_heir {
+        if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir {
             continue;
         }
         // The lost ledger has probably told it. So the recovery is sent, and so is the next failure.
-        if let Some(own) = own.filter(|_| is_new)
+        if let Some(own) = own
             && ledger.rule_for(job).is_some_and(|rule| rule.on.contains(&Event::Failure) && failures >= rule.after_failures)
         {
             ledger.notifications.troubles.entry(job).or_default().tell_again();
             keep_alarm(ledger, Event::Failure, &failed_row(ledger, job, own.run, own.times.last), &[]);
         }
-        if let Some(lost) = lost.filter(|lost| ledger.health().of(job).is_some_and(|health| !health.is_overtaken(lost.times.last))) {
-            tell_lost_flow(ledger, job, lost);
-        }
     }
     ledger.work.health.is_recalling = !is_last;
 }
 
-/// The lost ledger can't have told this.
-fn tell_lost_flow(ledger: &mut Ledger, root: JobId, lost: Undone) {
-    let run = blank(lost.run, root, ledger.jobs.get(&root), Trigger::Schedule, lost.times.last, RunState::Succeeded);
-    let work = Work { is_partial: lost.is_partial, ..Work::of(Arc::new(run), lost.verdict, ledger.watermark) };
-    Alarms(ledger).raise(&work, Event::Missed);
+/// Judges the occurrences whose ends no ledger will see.
+pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, lost: Vec<LostWork>, is_last: bool) {
+    if !ledger.health().is_heir {
+        return;
+    }
+    for LostWork { run, verdict, is_manual, is_partial, is_overtaken } in lost {
+        let job = run.job_id;
+        let root = ledger.root_of(job);
+        // A worker has brought it, or a repair has begun since the leader read the history.
+        if ledger.is_open_at(job, run.scheduled_at) || ledger.work.repairs.verdict((root, run.scheduled_at)).is_some() {
+            continue;
+        }
+        let origin = if is_overtaken { Origin::Repair { is_overtaken } } else { Origin::Live };
+        let blame = (job != root && !is_manual).then_some((root, verdict));
+        // A step without a row has the id of its root's run, whose parameters are not for the targets of the step.
+        let source = if job == root { run.id } else { RunId(uuid::Uuid::nil()) };
+        judge(ledger, turn, &Work { source, origin, root, blame, is_manual, is_partial, ..Work::of(Arc::new(run), verdict, at) });
+    }
+    ledger.work.health.is_heir = !is_last;
 }

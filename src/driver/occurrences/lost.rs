@@ -1,0 +1,89 @@
+//! Finds the work that was open in a backup, or in a lost ledger (PROTOCOL K3). Its result is unknown, and no end of a run will tell that.
+
+use std::collections::BTreeSet;
+
+use crate::state::shared::EngineState;
+use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
+use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
+use chrono_flow_store::RunFilter;
+
+use super::reader::Reader;
+
+/// A lost flow is sought among this many occurrences of its root.
+const OCCURRENCES_MAX: usize = 32;
+/// The runs that were open at a backup are sought among this many skipped ones.
+const SKIPPED_MAX: u32 = 30_000;
+const TIMES_PER_ENTRY_MAX: usize = 100;
+
+/// Hands that work to a new ledger, once. It waits for the end of a hold, so that workers can first report their runs.
+pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
+    let ledger = inner.shared.current();
+    if !ledger.health().is_heir() || ledger.health().is_recalling() || ledger.unknown_until().is_some() {
+        return Ok(());
+    }
+    let mut times = Reader::strict(inner).open_at_backup().await?;
+    times.extend(Reader::strict(inner).lost_flows().await?);
+    let mut times = Vec::from_iter(times);
+    loop {
+        let rest = times.split_off(times.len().min(TIMES_PER_ENTRY_MAX));
+        let work = Reader::strict(inner).lost_work(&times).await?;
+        let is_last = rest.is_empty();
+        inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Lost { at: inner.clock.wall(), work, is_last })]).await?;
+        if is_last {
+            return Ok(());
+        }
+        times = rest;
+    }
+}
+
+impl Reader<'_> {
+    /// The roots and due times of the runs that a restore has recorded as unknown.
+    async fn open_at_backup(&self) -> Result<BTreeSet<(JobId, UnixMs)>, EngineError> {
+        let Some(backup_at) = self.ledger.restored().map(|restored| restored.backup_at) else { return Ok(BTreeSet::new()) };
+        let filter = RunFilter { states: vec![RunState::Skipped], until: Some(backup_at + 1), ..RunFilter::default() };
+        let mut runs = self.inner.store.runs(&filter, None, SKIPPED_MAX).await?;
+        runs.retain(|run| run.reason == Some(Reason::Unknown) && run.finished_at == Some(backup_at));
+        Ok(runs.iter().map(|run| (self.ledger.root_of(run.job_id), run.scheduled_at)).collect())
+    }
+
+    /// The roots and due times of the flows that lack the rows of some steps.
+    async fn lost_flows(&mut self) -> Result<BTreeSet<(JobId, UnixMs)>, EngineError> {
+        // Retention can leave a part of the oldest flow.
+        let since = self.inner.store.deleted_up_to().await?.map(|cut_at| cut_at + 1);
+        let mut times = BTreeSet::new();
+        for root in self.ledger.roots() {
+            let query = OccurrenceQuery { job: Some(root), since, limit: OCCURRENCES_MAX, ..OccurrenceQuery::default() };
+            let lost = self.page(&query).await?.occurrences.into_iter().filter(|it| it.cause == Some(Cause::NoRecord));
+            times.extend(lost.map(|it| (root, it.due_at)));
+        }
+        Ok(times)
+    }
+
+    /// The unknown occurrences of these roots and their steps. A root comes first, because it tells the targets that it shares.
+    async fn lost_work(&mut self, times: &[(JobId, UnixMs)]) -> Result<Vec<LostWork>, EngineError> {
+        let with_steps = |&(root, due): &(JobId, UnixMs)| self.ledger.later_steps(root).into_iter().map(move |step| (step, due));
+        let all = Vec::from_iter(times.iter().copied().chain(times.iter().flat_map(with_steps)));
+        let mut work = Vec::new();
+        for family in self.families_at(all).await? {
+            for it in family.occurrences.iter().filter(|it| it.result == OccurrenceResult::Unknown && it.count == 1) {
+                let own = family.run(it.run_id).filter(|run| run.job_id == it.job_id);
+                // This one has ended in the new ledger, which has judged it then.
+                if own.is_some_and(|run| run.reason == Some(Reason::FlowLost)) {
+                    continue;
+                }
+                let is_overtaken = self.newest_done(it.job_id, Some(it.due_at)).await?.is_some();
+                let run = own.cloned().unwrap_or_else(|| without_row(it));
+                work.push(LostWork { run, verdict: it.verdict(), is_manual: it.is_manual, is_partial: it.is_partial, is_overtaken });
+            }
+        }
+        work.sort_by_key(|it| (it.run.scheduled_at, self.ledger.is_step(it.run.job_id)));
+        Ok(work)
+    }
+}
+
+/// Stands in for the run of a step. It has the id of its root's.
+fn without_row(step: &Occurrence) -> Run {
+    let blank = Run::blank(step.run_id, step.job_id, Trigger::After, step.due_at, RunState::Skipped);
+    Run { job_name: step.job_name.clone(), reason: Some(Reason::FlowLost), ..blank }
+}

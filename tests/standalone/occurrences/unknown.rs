@@ -1,0 +1,105 @@
+//! A restore or a lost ledger leaves work unknown. That is never green, and its targets hear of it.
+
+use serde_json::json;
+
+use super::site::{NEVER, Site, assert_has, schedule_for};
+use crate::server::{now_ms, wait_until_ms};
+
+const FLOW: &str = "{name: bill, notify: {to: [ops]}}
+                    {name: pay, after: [bill]}
+                    {name: mail, after: [pay], notify: {to: [ops, team]}}
+                    {name: other, notify: {to: [ops]}}
+                    {name: later, after: [other]}";
+
+#[track_caller]
+fn assert_listed_as_unknown(site: &Site, job: &str) {
+    let list = site.client().ok("job list");
+    assert_has(list.lines().find(|line| line.split_whitespace().take(2).any(|word| word == job)).unwrap(), "unknown");
+}
+
+#[test]
+fn a_lost_flow_is_told_until_it_is_repeated() {
+    for lose in [Site::restore, Site::lose_ledger] {
+        let mut site = Site::new(FLOW);
+        site.run_to("other", "done");
+        let before = site.fire_to("bill", "done");
+        site.set("pay", "hold");
+        let due = site.fire("bill");
+        site.wait_starts("pay", 2);
+        lose(&mut site);
+        site.clear("pay", "hold");
+
+        let told = site.hears("ops", &["bill missed"]);
+        assert_eq!(told["title"], "bill may not be done");
+        assert_has(&told["text"], &format!("chrono-flow run repeat {}", site.run_id("bill", due)));
+        assert_eq!(told["runs"][0]["exit_code"], 0);
+        site.hears("team", &["mail missed"]);
+        for job in ["bill", "mail"] {
+            site.ends(job, due, "unknown no_record");
+            assert_listed_as_unknown(&site, job);
+        }
+        assert_eq!(site.history("pay").len(), 2, "the step that was running has one occurrence for that time");
+        site.has_metric("bill", "overdue", 1);
+        assert_eq!(site.done("mail"), [before]);
+
+        site.repeat("bill", due);
+        site.hears("ops", &["bill recovery"]);
+        site.hears("team", &["mail recovery"]);
+        assert_eq!(site.done("mail"), [before, due]);
+    }
+}
+
+#[test]
+fn a_lost_flow_is_told_once_if_a_later_one_is_done() {
+    let mut site = Site::new(FLOW);
+    site.patch("bill", json!({"parameters": {"WHO": "nobody"}}));
+    site.patch("pay", json!({"parameters": {"WHO": "nobody"}}));
+    site.set("pay", "hold-ann");
+    let due = site.run_for("bill", "ann");
+    site.wait_starts("pay", 1);
+    site.ends("bill", site.run_for("bill", "bob"), "done");
+    site.restore();
+    assert_has(&site.hears("ops", &["bill missed"])["text"], "no recovery will follow");
+    site.ends("bill", due, "unknown");
+    site.has_metric("bill", "overdue", 0);
+}
+
+#[test]
+fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
+    let mut site = Site::new(
+        "{name: a/plain, notify: {to: [ops]}}
+         {name: b/root, notify: {to: [ops]}}
+         {name: b/step, after: [b/root]}
+         {name: c/sum, fan_out: {shards: 2, parallel_max: 1}, notify: {to: [ops]}}",
+    );
+    let work = [("a/plain", "a/plain"), ("b/root", "b/root"), ("c/sum", "c/sum.0")].map(|(job, command)| {
+        site.run_to(job, "done");
+        site.set(command, "hold");
+        let due = site.run(job);
+        site.wait_starts(command, 2);
+        (job, due)
+    });
+    site.restore();
+    site.hears("ops", &["a/plain missed", "b/root missed", "c/sum missed"]);
+    for (job, due) in work {
+        site.ends(job, due, "unknown");
+        assert_listed_as_unknown(&site, job);
+    }
+}
+
+#[test]
+fn a_time_between_the_backup_and_the_resume_is_told() {
+    let mut site = Site::new("{name: bill, notify: {to: [ops]}}\n{name: pay, after: [bill]}");
+    // Jobs fire again 5 seconds after the resume.
+    let due = (now_ms() / 1_000 + 4) * 1_000;
+    site.patch("bill", json!({"schedule": schedule_for(due)}));
+    site.restore();
+    wait_until_ms(due + 1);
+    assert_eq!(site.hears("ops", &["bill missed"])["title"], "bill may not be done");
+    site.ends("bill", due, "unknown restored");
+    assert_listed_as_unknown(&site, "bill");
+    assert_eq!(site.started("bill"), NEVER);
+
+    site.ask("mark-done", "bill", due, json!({"reason": "the original has run it"}), 202);
+    site.hears("ops", &["bill recovery"]);
+}
