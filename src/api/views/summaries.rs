@@ -99,6 +99,7 @@ summaries! {
         flow_id: RunId,
         stale: Vec<String>,
         reused: Vec<String>,
+        defaulted: Vec<String>,
         paused: Vec<String>,
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::occurrences::reader::Reader;
+use crate::occurrences::reader::{Reader, flow_of};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, OccurrenceQuery, OccurrencesApi, RepairPlan, Requester};
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
@@ -58,14 +58,19 @@ impl OccurrencesApi for EngineHandle {
         let family = reader.family_with(run).await?;
         let (row, root) = family.run(run).zip(family.occurrences.first()).ok_or(EngineError::NoSuchRun)?;
         if reader.ledger.has_repaired(&request) {
+            // A whole repeat has begun a flow of its own, and a later one may count by now.
+            let own = RunId::at(root.due_at, request.id.as_u128());
+            let flow = family.runs.iter().filter_map(flow_of).find(|flow| *flow == own).or(root.flow_id).unwrap_or(run);
             return Ok(RepairPlan {
                 run,
+                flow,
                 root: root.clone(),
                 command: None,
                 selected: Vec::new(),
                 stale: Vec::new(),
                 paused: Vec::new(),
                 reused: Vec::new(),
+                defaulted: Vec::new(),
             });
         }
 
@@ -77,8 +82,7 @@ impl OccurrencesApi for EngineHandle {
     }
 
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
-        let RepairPlan { run, root, command, stale, paused, reused, .. } = plan;
-        let flow_id = command.as_ref().map(|repair| repair.flow).or(root.flow_id).unwrap_or(run);
+        let RepairPlan { run, flow: flow_id, root, command, stale, paused, reused, defaulted, .. } = plan;
         if let Some(repair) = command {
             let step = names(&self.inner.shared.current(), repair.action.job()).pop().unwrap_or_default();
             let (action, extent) = match &repair.action {
@@ -101,7 +105,7 @@ impl OccurrencesApi for EngineHandle {
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };
-        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused })
+        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted })
     }
 }
 

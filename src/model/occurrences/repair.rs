@@ -34,4 +34,6 @@ pub struct Repaired {
     pub paused: Vec<String>,
     /// The parameters of later steps that keep their old values, unless a repeated step writes them anew.
     pub reused: Vec<String>,
+    /// The parameters of later steps for which a mark has no value. They get their defaults, unless a step in between writes them.
+    pub defaulted: Vec<String>,
 }

@@ -88,7 +88,7 @@ pub fn mark_done(page: &RepairPage, clock: &Clock) -> Markup {
             @if has_later_steps {
                 div.field {
                     label { "Values for later steps" textarea.mono name="values" rows="3" aria-describedby="values-hint" spellcheck="false" {} }
-                    small #values-hint { "One " code { "NAME=value" } " on each line, as the command would have written them." }
+                    small #values-hint { "One " code { "NAME=value" } " on each line, as the command would have written them. A parameter without a value gets its default." }
                 }
             }
             p.actions { button.primary name="do" value="mark_done" { "Mark as done" } }

@@ -81,3 +81,12 @@ fn a_mark_needs_ended_work_a_reason_the_values_and_the_rights() {
     assert_eq!(site.started("b/mail"), NEVER);
     Caller::with(&site.server, "operator", &["a", "b"]).send(&request, valid(), 202);
 }
+
+#[test]
+fn a_mark_names_the_parameters_that_get_their_defaults() {
+    let site = Site::new("{name: fetch}\n{name: load, after: [fetch], parameters: {WHO: nobody, FILE: a.csv}}");
+    site.set("fetch", "fail");
+    site.run_to("fetch", "failed");
+    assert_has(site.client().ok("run mark-done fetch --reason copied --value FILE=b.csv --wait 2>&1"), "no --value for WHO,");
+    assert_eq!(site.notes("load"), ["nobody"]);
+}

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has, past_days};
+use crate::api::instant;
 use crate::caller::{Caller, each};
 use crate::server::eventually;
 
@@ -173,6 +174,41 @@ fn a_repeat_with_the_same_key_runs_once() {
     assert_eq!(repeat(), flow);
     site.ends("sync", due, "done");
     assert_eq!(site.notes("sync"), ["ann"; 2]);
+
+    site.repeat("sync", due);
+    site.ends("sync", due, "done");
+    assert_eq!(repeat(), flow, "a later repair has another flow");
+}
+
+#[test]
+fn the_name_of_a_job_repeats_no_done_time_while_a_newer_one_is_not() {
+    let site = Site::new("{name: a/pay}");
+    let done = site.fire_to("a/pay", "done");
+    site.pause("a");
+    let skipped = site.fire_to("a/pay", "excused paused");
+    site.unpause("a");
+    site.client().fails("run repeat a/pay --wait", &site.run_id("a/pay", skipped));
+    site.client().ok(&format!("run repeat {} --wait", site.run_id("a/pay", skipped)));
+    assert_eq!(site.done("a/pay"), [done, skipped]);
+
+    site.set("a/pay", "fail");
+    let failed = site.fire_to("a/pay", "failed");
+    site.clear("a/pay", "fail");
+    site.run_to("a/pay", "done");
+    site.client().fails("run repeat a/pay --wait", &site.run_id("a/pay", failed));
+    assert_eq!(site.done("a/pay").len(), 3);
+}
+
+#[test]
+fn the_backfill_of_one_day_warns_if_that_day_ran_at_another_time() {
+    let site = Site::new("{name: pay}");
+    let [_, done, _] = past_days(&site, "pay", 4);
+    site.backfill("pay", &[done], "missing");
+    past_days(&site, "pay", 3);
+    let day = [done - 3_600_000, done + 7_200_000];
+    for only in ["missing", "failed"] {
+        assert_has(&site.ask_backfill("pay", &day, json!({"only": only, "dry_run": true}), 200)["warnings"], &instant(done));
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use chrono_flow_model::{
 pub struct RepairPlan {
     /// The run that the request names.
     pub run: RunId,
+    pub flow: RunId,
     pub root: Occurrence,
     /// None if the ledger has this request already.
     pub command: Option<Repair>,
@@ -22,6 +23,7 @@ pub struct RepairPlan {
     pub stale: Vec<String>,
     pub paused: Vec<String>,
     pub reused: Vec<String>,
+    pub defaulted: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -97,11 +99,12 @@ impl Planner<'_> {
         }
         let selections = action.select(&flow);
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
-        if let RepairAction::MarkDone { job, values, .. } = &action {
-            self.check_values(&flow, &selections, past.as_ref(), *job, values)?;
+        let defaulted = if let RepairAction::MarkDone { job, values, .. } = &action {
+            self.check_values(&flow, &selections, past.as_ref(), *job, values)?
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;
-        }
+            Vec::new()
+        };
 
         let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
             Vec::from_iter(flow.members.iter().zip(&selections).filter(|(step, it)| is_so(step, **it)).map(|(step, _)| self.name(step)))
@@ -113,7 +116,9 @@ impl Planner<'_> {
         stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
         Ok(RepairPlan {
             run: run.id,
+            flow: id,
             root: root.clone(),
+            defaulted,
             selected: names(&|_, selection| selection.is_selected()),
             stale,
             reused: past.iter().flat_map(|past| self.reused(past, &selections)).collect(),
@@ -212,7 +217,7 @@ impl Planner<'_> {
         }
         // That links the new run to the occurrence.
         let attempts = self.family.runs.iter().filter(|run| run.job_id == root.job_id && !run.is_part()).map(|run| run.attempt);
-        Arc::make_mut(&mut steps[0]).last = Some(End { attempt: attempts.max().unwrap_or(1), ..end_of(root) });
+        Arc::make_mut(&mut steps[0]).last = Some(End { attempt: attempts.max().unwrap_or(1), ..End::of(root) });
         Ok(self.group(steps, root))
     }
 
@@ -221,7 +226,7 @@ impl Planner<'_> {
         let step = |run: &Run| {
             // Release 3 has stored successes that lack parts.
             let state = if run.state == RunState::Succeeded && !self.is_done(run.job_id) { RunState::Cancelled } else { run.state };
-            member_of(run, End { state, ..end_of(run) })
+            member_of(run, End { state, ..End::of(run) })
         };
         let steps = Vec::from_iter(
             self.family.occurrences.iter().filter(|it| it.flow_id == Some(id)).filter_map(|it| self.counted(it.job_id)).map(step),
@@ -266,7 +271,7 @@ impl Planner<'_> {
         for ((step, selection), number) in flow.members.iter().zip(selections).zip(0..) {
             let Some(run) = self.counted(step.job).filter(|_| step.end.is_some()) else { continue };
             if run.has_parts() && !step.has_succeeded() {
-                let parts = Vec::from_iter(parts_of(run, &self.family.runs).values().map(|part| member_of(part, end_of(part))));
+                let parts = Vec::from_iter(parts_of(run, &self.family.runs).values().map(|part| member_of(part, End::of(part))));
                 if run.flow.as_ref().and_then(|place| place.parts) == Some(parts.len() as u32) {
                     past.parts.insert(number, self.group(parts, run));
                 }
@@ -337,7 +342,7 @@ impl Planner<'_> {
         (known, gone)
     }
 
-    /// The values of a mark must be those that later steps need.
+    /// The values of a mark must be those that later steps need. Returns the parameters that get their defaults.
     fn check_values(
         &self,
         flow: &Group,
@@ -345,7 +350,7 @@ impl Planner<'_> {
         past: Option<&PastFlow>,
         marked: JobId,
         values: &Values,
-    ) -> Result<(), Objection> {
+    ) -> Result<Vec<String>, Objection> {
         let later = || {
             flow.members
                 .iter()
@@ -360,24 +365,21 @@ impl Planner<'_> {
         // Earlier steps have not written their values either, so a default would be a guess.
         let is_ahead =
             flow.members.iter().any(|step| step.job == marked && step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)));
+        let mut defaulted = BTreeSet::new();
         for (step, number) in later().filter(|(step, _)| !self.is_for_failure_of(flow, step, marked) && !self.is_needless(step.job)) {
             let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
             let has_source = |name: &String| {
                 given.iter().flatten().any(|it| it.contains_key(name)) || flow.members.iter().any(|it| it.values.contains_key(name))
             };
-            if let Some((name, _)) =
-                self.declared(step.job).into_iter().find(|(name, default)| (default.is_none() || is_ahead) && !has_source(name))
-            {
-                return Err(Objection::ValueMissing(self.name(step), name));
+            for (name, default) in self.declared(step.job).into_iter().filter(|(name, _)| !has_source(name)) {
+                if default.is_none() || is_ahead {
+                    return Err(Objection::ValueMissing(self.name(step), name));
+                }
+                defaulted.insert(name);
             }
         }
-        Ok(())
+        Ok(Vec::from_iter(defaulted))
     }
-}
-
-fn end_of(run: &Run) -> End {
-    let Run { id, attempt, state, reason, started_at, .. } = *run;
-    End { run: id, attempt, state, reason, started_at, finished_at: run.finished_at.unwrap_or(run.scheduled_at) }
 }
 
 fn member_of(run: &Run, end: End) -> Arc<Member> {

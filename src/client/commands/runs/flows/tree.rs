@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cli::Format;
 use crate::commands::runs::describe::{reasons, took};
-use crate::commands::runs::member::{Flow, Part, Step, state_name};
+use crate::commands::runs::member::{Flow, Member, Part, Step, state_name};
 use crate::failure::Failure;
 use crate::screen::{Screen, listed, note, or_empty};
 use crate::times;
@@ -182,7 +182,10 @@ pub fn result(flow: &Flow) -> String {
 }
 
 pub fn advise(flow: &Flow, id: &str) {
-    if flow.is_resumable {
+    let is_deleted = |member: &Member| member.run.reason.as_ref().is_some_and(|reason| *reason == Reason::Deleted);
+    if flow.is_resumable && flow.steps.iter().filter_map(|step| step.run.as_ref()).any(is_deleted) {
+        note(format_args!("a resume can't run a deleted step. To run the whole flow with today's steps: chrono-flow run repeat {id}"));
+    } else if flow.is_resumable {
         note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
     }
 }

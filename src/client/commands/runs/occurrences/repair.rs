@@ -14,32 +14,47 @@ use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
-use chrono_flow_api::views::summaries::{RepairedSummary, RunSummary};
-use chrono_flow_model::RunId;
+use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
+use chrono_flow_model::{Cause, OccurrenceResult, RunId};
+
+/// The newest time of the schedule is sought among this many occurrences.
+const COMPARED_MAX: u32 = 100;
 
 pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
-    repair(api, screen, &look_up(api, typed)?, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
+    repair(api, screen, &look_up(api, screen, typed)?, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
 }
 
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
     let mark = MarkDone { reason, values: read_pairs("--value", values)? };
-    repair(api, screen, &look_up(api, typed)?, "mark-done", json!(mark), wait)
+    repair(api, screen, &look_up(api, screen, typed)?, "mark-done", json!(mark), wait)
 }
 
 /// A job means its last occurrence. The last run of a skipped step would be that of an earlier day.
-fn look_up(api: &Api, typed: &str) -> Result<String, Failure> {
+fn look_up(api: &Api, screen: &Screen, typed: &str) -> Result<String, Failure> {
     let found = match meant(api, typed, Which::Newest)? {
         Meant::Run(id) => return Ok(id),
         Meant::Job(found) => found,
     };
     let last = found.last_occurrence(api).map_err(Failure::or_server_is_older)?;
-    let last = last.ok_or_else(|| Failure::Failed(format!("{} has not run yet. `job history` shows skipped times", found.shown())))?;
+    let history: Vec<OccurrenceSummary> = api.get(format!("/jobs/{}/occurrences?limit={COMPARED_MAX}", found.job.id))?.read()?;
+    if let Some((done, undone)) = last.as_ref().and_then(|last| Some((last, rival(last, &history)?))) {
+        let name = |it: &OccurrenceSummary| format!("run {} for {} is {}", it.run_id, screen.when(it.due_at), it.result);
+        return Err(Failure::Usage(format!("{} can mean two times: {}, and {}. Name the run", found.shown(), name(done), name(undone))));
+    }
+    let last = last.or(history.into_iter().next()).ok_or_else(|| Failure::Failed(format!("{} has not been due yet", found.shown())))?;
     let run: RunSummary = api.get(format!("/runs/{}", last.run_id))?.read()?;
     if run.job_id != found.job.id {
         return Err(Failure::Failed(format!("{} has no run for {}. That of its root is {}", found.shown(), last.due_at, run.id)));
     }
     Ok(run.id.to_string())
+}
+
+/// The newest time of the schedule, if it is not done, although `last` is. It was skipped, or a manual run came after it.
+fn rival<'a>(last: &OccurrenceSummary, history: &'a [OccurrenceSummary]) -> Option<&'a OccurrenceSummary> {
+    let is_done = |it: &OccurrenceSummary| it.result == OccurrenceResult::Done;
+    let has_work = |it: &&OccurrenceSummary| !it.is_manual && it.cause.as_ref().is_none_or(|cause| *cause != Cause::Calendar);
+    history.iter().find(has_work).filter(|newest| is_done(last) && !is_done(newest))
 }
 
 fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: bool) -> Outcome {
@@ -48,13 +63,16 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
     let before: Option<Flow> = counting.and_then(|it| waiting::read(api, &format!("/runs/{}/flow", it.run_id)));
     let ask = Ask::send("POST", format!("/runs/{id}/{verb}"), Some(body)).idempotent();
     let answer = api.call(&ask).map_err(Failure::or_server_is_older)?;
-    let RepairedSummary { occurrence, flow_id, stale, paused, reused } = answer.read()?;
+    let RepairedSummary { occurrence, flow_id, stale, paused, reused, defaulted } = answer.read()?;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
     }
     if !reused.is_empty() {
         let names = reused.join(", ");
         note(format_args!("warning: unless they are written anew, later steps get the old values of {names}. A whole repeat drops them"));
+    }
+    if !defaulted.is_empty() {
+        note(format_args!("warning: the mark has no --value for {}, so later steps get the defaults", defaulted.join(", ")));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
