@@ -39,12 +39,12 @@ pub trait HistoryReader: Send + Sync + 'static {
         runs.retain(|run| run.flow.as_ref().is_some_and(|own| own.id == flow) && !(step.is_some() && run.is_part()));
         Ok(runs)
     }
-    /// The runs of these jobs for these due times, in any order, without parts. It may leave out those in `known`.
+    /// The runs of these jobs for these due times, in any order, without the parts of flows. It may leave out those in `known`.
     async fn runs_at(&self, times: &[(JobId, UnixMs)], _known: &[RunId]) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
         for &(job, due) in times {
             let filter = RunFilter { job: Some(job), states: Vec::new(), since: Some(due), until: Some(due + 1) };
-            runs.extend(self.runs(&filter, None, FLOW_RUNS_MAX).await?.into_iter().filter(|run| !run.is_part()));
+            runs.extend(self.runs(&filter, None, FLOW_RUNS_MAX).await?.into_iter().filter(|run| !run.is_part() || run.is_stray_part()));
         }
         Ok(runs)
     }

@@ -32,6 +32,8 @@ pub enum ClusterCommand {
         id: Option<u64>,
     },
     /// End the hold after a restore: run jobs, send notifications and admit workers. Stop the original first, or jobs run twice.
+    ///
+    /// Runs that were due since the backup are not caught up, and the targets of their jobs hear that they may not be done.
     Resume,
     /// Let jobs run again that wait because the clocks were ahead. First shows which times may run a second time, and asks.
     ForgiveClock {

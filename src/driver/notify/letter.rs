@@ -218,6 +218,9 @@ pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) 
         letter.text = without_terminal_codes(&work.text(about_one(*event, run, *failures)));
     } else if *count > 1 {
         letter.text = without_terminal_codes(&listed(lines, *count));
+        if letter.occurrences.iter().any(|work| work.result == OccurrenceResult::Unknown) {
+            letter.title = format!("{} may not be done", many_jobs(letter.folder.as_deref().unwrap_or_default(), *count));
+        }
     }
     letter
 }
@@ -284,10 +287,13 @@ fn title(event: Event, run: &Run, failures: u32) -> String {
     }
 }
 
-fn title_of_many(event: Event, folder: &str, count: u64) -> String {
+fn many_jobs(folder: &str, count: u64) -> String {
     let place = if folder.is_empty() { String::new() } else { format!(" in {folder}") };
-    let (jobs, is_one) = if count == 1 { ("1 job".to_owned(), true) } else { (format!("{count} jobs"), false) };
-    let what = match (event, is_one) {
+    if count == 1 { format!("1 job{place}") } else { format!("{count} jobs{place}") }
+}
+
+fn title_of_many(event: Event, folder: &str, count: u64) -> String {
+    let what = match (event, count == 1) {
         (Event::Failure, _) => "failed",
         (Event::Recovery, true) => "works again",
         (Event::Recovery, false) => "work again",
@@ -299,7 +305,7 @@ fn title_of_many(event: Event, folder: &str, count: u64) -> String {
         (Event::Overdue, true) => "is overdue",
         (Event::Overdue, false) => "are overdue",
     };
-    format!("{jobs}{place} {what}")
+    format!("{} {what}", many_jobs(folder, count))
 }
 
 fn about_one(event: Event, run: &Run, failures: u32) -> String {

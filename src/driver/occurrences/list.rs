@@ -39,8 +39,8 @@ impl Source {
     fn position(&self, family: &Family) -> Option<RunCursor> {
         let wholes = family.runs.iter().filter(|run| self.filter.states == FAILED && needs_parts(run));
         let with_parts = Vec::from_iter(wholes.map(flow_of));
-        let listed = family.runs.iter().filter(|run| self.has(run) && (!run.is_part() || with_parts.contains(&flow_of(run))));
-        listed.map(RunCursor::of).min()
+        let is_read = |run: &Run| !run.is_part() || run.is_stray_part() || with_parts.contains(&flow_of(run));
+        family.runs.iter().filter(|run| self.has(run) && is_read(run)).map(RunCursor::of).min()
     }
 
     fn has(&self, run: &Run) -> bool {

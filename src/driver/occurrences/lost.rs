@@ -14,7 +14,8 @@ use super::reader::Reader;
 const OCCURRENCES_MAX: usize = 32;
 /// The runs that were open at a backup are sought among this many skipped ones.
 const SKIPPED_MAX: u32 = 30_000;
-const TIMES_PER_ENTRY_MAX: usize = 100;
+const TIMES_AT_ONCE: usize = 100;
+const WORK_PER_ENTRY_MAX: usize = 500;
 
 /// Hands that work to a new ledger, once. It waits for the end of a hold, so that workers can first report their runs.
 pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
@@ -24,17 +25,17 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     }
     let mut times = Reader::strict(inner).open_at_backup().await?;
     times.extend(Reader::strict(inner).lost_flows().await?);
-    let mut times = Vec::from_iter(times);
-    loop {
-        let rest = times.split_off(times.len().min(TIMES_PER_ENTRY_MAX));
-        let work = Reader::strict(inner).lost_work(&times).await?;
-        let is_last = rest.is_empty();
-        inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Lost { at: inner.clock.wall(), work, is_last })]).await?;
-        if is_last {
-            return Ok(());
+    let hand_in = |work: &[LostWork], is_last| {
+        let lost = OccurrenceCommand::Lost { at: inner.clock.wall(), work: work.to_vec(), is_last };
+        inner.proposer.propose(vec![Command::Occurrence(lost)])
+    };
+    for times in Vec::from_iter(times).chunks(TIMES_AT_ONCE) {
+        for work in Reader::strict(inner).lost_work(times).await?.chunks(WORK_PER_ENTRY_MAX) {
+            hand_in(work, false).await?;
         }
-        times = rest;
     }
+    hand_in(&[], true).await?;
+    Ok(())
 }
 
 impl Reader<'_> {
@@ -54,8 +55,12 @@ impl Reader<'_> {
         let mut times = BTreeSet::new();
         for root in self.ledger.roots() {
             let query = OccurrenceQuery { job: Some(root), since, limit: OCCURRENCES_MAX, ..OccurrenceQuery::default() };
-            let lost = self.page(&query).await?.occurrences.into_iter().filter(|it| it.cause == Some(Cause::NoRecord));
-            times.extend(lost.map(|it| (root, it.due_at)));
+            let mut newest = self.page(&query).await?.occurrences;
+            // A backup names its open runs. So a lost flow behind a success is from an earlier restore, which has told it.
+            if self.ledger.restored().is_some() {
+                newest.truncate(newest.iter().take_while(|it| it.result != OccurrenceResult::Done).count());
+            }
+            times.extend(newest.iter().filter(|it| it.cause == Some(Cause::NoRecord)).map(|it| (root, it.due_at)));
         }
         Ok(times)
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use tokio::sync::{mpsc, oneshot};
 
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_ledger::{CalendarCommand, Change, Command, Definition, FlowCommand, Reply};
+use chrono_flow_ledger::{CalendarCommand, Change, Command, Definition, FlowCommand, OccurrenceCommand, Reply};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
 /// How many callers may wait for a place in the channel. Others get `Busy`.
@@ -181,6 +181,7 @@ pub fn weight(command: &Command) -> usize {
             runs.iter().flat_map(|(.., values)| values).map(|(name, text)| name.len() + text.len()).sum()
         }
         Command::Calendar(CalendarCommand::Write { calendar, .. }) => postcard::to_stdvec(calendar).map_or(0, |bytes| 100 + bytes.len()),
+        Command::Occurrence(OccurrenceCommand::Lost { work, .. }) => 100 + 1_000 * work.len(),
         _ => 100,
     }
 }

@@ -164,7 +164,7 @@ pub async fn confirm_resuming(context: Arc<Context>, request: Request) -> Answer
     let question = Question {
         title: "Is the original stopped?",
         text: "This copy will run all jobs, send notifications and admit workers. If the original still runs, jobs run twice. Runs that \
-               were due since the backup are not caught up.",
+               were due since the backup are not caught up, and the targets of their jobs hear that they may not be done.",
         names: &[],
         action: PAGE,
         fields: &[("do", "resume".to_owned())],

@@ -58,6 +58,8 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     // A step that has outlived its flow is a family of its own (PROTOCOL C7).
     let strays = runs.iter().filter(|run| run.flow.is_none() && edges.has_parents(run.job_id));
     let strays = BTreeSet::from_iter(strays.map(|run| (run.job_id, run.scheduled_at)));
+    let has_stray_parts = runs.iter().any(Run::is_stray_part);
+    let wholes = BTreeSet::from_iter(runs.iter().filter(|run| has_stray_parts && !run.is_part()).map(|run| (run.job_id, run.scheduled_at)));
     let mut families: BTreeMap<FamilyId, Vec<(RunId, Run)>> = BTreeMap::new();
     for ((family, line), run) in places.into_iter().zip(runs) {
         families.entry(family).or_insert_with(|| Vec::with_capacity(1)).push((line, run));
@@ -65,9 +67,11 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let family = |(id, mut runs): (FamilyId, Vec<(RunId, Run)>)| {
         runs.sort_by_key(|(line, run)| (*line, round_of(run), run.attempt));
         let lines = runs.chunk_by(|one, other| one.0 == other.0).map(|line| Line::of(line.iter().map(|(_, run)| run).collect()));
-        let mut lines = Vec::from_iter(lines);
+        let mut lines = Vec::from_iter(lines.filter(|line| !line.steps.is_empty()));
         lines.sort_by_key(Line::rank);
         let mut occurrences = lines.pop().map(|line| line.occurrences(id, edges)).unwrap_or_default();
+        let alone = runs.iter().map(|(_, run)| run).filter(|run| run.is_stray_part() && !wholes.contains(&(run.job_id, run.scheduled_at)));
+        occurrences.extend(of_stray_parts(alone));
         // A step that has left the flow keeps the work that it did.
         for earlier in lines.iter().rev().flat_map(|line| line.occurrences(id, edges)).filter(|it| it.result.has_run()) {
             if occurrences.iter().all(|it| it.job_id != earlier.job_id) {
@@ -78,6 +82,12 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
         Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() }
     };
     families.into_iter().map(family).collect()
+}
+
+/// The occurrence of a fan-out of which only some parts have outlived their ledger.
+fn of_stray_parts<'a>(parts: impl Iterator<Item = &'a Run>) -> Option<Occurrence> {
+    let part = parts.max_by_key(|part| (!part.state.is_final(), part.state.is_failure(), part.id))?;
+    Some(Line { runs: vec![part], steps: BTreeMap::from([(0, part)]) }.occurrence(part, Verdict::of_stray_part(part)))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -415,6 +415,12 @@ impl Run {
         self.trigger == Trigger::FanOut || self.flow.as_ref().is_some_and(|flow| flow.part.is_some())
     }
 
+    /// Whether this row of the history is a part whose fan-out was lost with a ledger (PROTOCOL C7).
+    #[doc(hidden)]
+    pub fn is_stray_part(&self) -> bool {
+        self.trigger == Trigger::FanOut && self.flow.is_none()
+    }
+
     /// Whether the run is for a past instant. It is not late, and says nothing about the health of its job.
     pub fn is_backfill(&self) -> bool {
         self.trigger == Trigger::Backfill || self.backfill_id.is_some()

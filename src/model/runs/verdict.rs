@@ -113,6 +113,11 @@ impl Verdict {
         }
     }
 
+    /// The verdict on a fan-out of which only this part is known.
+    pub fn of_stray_part(part: &Run) -> Verdict {
+        Some(Verdict::of_run(part)).filter(|own| matches!(own.result, Open | Failed)).unwrap_or(Verdict::NO_RECORD)
+    }
+
     /// Corrects the verdict on the run of a fan-out by those on its parts. A cancellation hides their failures, and release 3 has stored
     /// successes that lack parts.
     pub fn with_parts(self, parts: impl Iterator<Item = Verdict> + Clone) -> Verdict {

@@ -143,7 +143,8 @@ impl Sim {
             story.calls.push(Call { at: *due, ask: Ask::RunAlone, job: Some(job_id.0), times: *due..=*due });
         }
         // The oracle can't tell a manual run from another one of its instant, or from a fire. Users aim past them, but requests take time.
-        let mut instants = BTreeSet::new();
+        let fires = history.rows.values().filter(|(_, run)| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp));
+        let mut instants = BTreeSet::from_iter(fires.map(|(_, run)| run.scheduled_at.0));
         let manual = history.rows.values().filter(|(_, run)| run.trigger == Trigger::Manual).map(|(_, run)| run.scheduled_at.0);
         story.gaps.extend(manual.filter(|due| !instants.insert(*due) || due % 500 == 0).map(|due| due..=due));
         for (command, run) in story.commands.iter_mut().zip(runs) {

@@ -62,6 +62,45 @@ fn a_lost_flow_is_told_once_if_a_later_one_is_done() {
     assert_has(&site.hears("ops", &["bill missed"])["text"], "no recovery will follow");
     site.ends("bill", due, "unknown");
     site.has_metric("bill", "overdue", 0);
+
+    site.set("other", "hold");
+    site.run("other");
+    site.wait_starts("other", 1);
+    site.restore();
+    site.hears("ops", &["other missed"]);
+}
+
+#[test]
+fn scheduled_fan_outs_that_were_running_at_the_backup_are_unknown() {
+    // The order of ids differs from job to job.
+    let jobs = Vec::from_iter((0..6).map(|number| format!("a/sum{number}")));
+    let mut site = Site::new(&Vec::from_iter(jobs.iter().map(|job| format!("{{name: {job}, fan_out: {{shards: 2}}}}"))).join("\n"));
+    let due = (now_ms() / 1_000 + 4) * 1_000;
+    for job in &jobs {
+        site.set(&format!("{job}.0"), "hold");
+        site.patch(job, json!({"schedule": schedule_for(due)}));
+    }
+    jobs.iter().for_each(|job| site.wait_starts(&format!("{job}.0"), 1));
+    site.restore();
+    for job in &jobs {
+        site.ends(job, due, "unknown");
+        site.has_metric(job, "overdue", 1);
+    }
+}
+
+#[test]
+fn a_fan_out_of_which_a_lost_ledger_leaves_only_a_part_is_told() {
+    let mut site = Site::new("{name: sum, fan_out: {shards: 2, parallel_max: 1}, notify: {to: [ops]}}");
+    site.set("sum.0", "hold");
+    let due = site.fire("sum");
+    site.wait_starts("sum.0", 1);
+    site.lose_ledger();
+    site.clear("sum.0", "hold");
+    site.hears("ops", &["sum failure"]);
+    site.ends("sum", due, "failed lost");
+    site.client().ok("run repeat sum --wait");
+    site.hears("ops", &["sum recovery"]);
+    assert_eq!([site.done("sum.0"), site.done("sum.1")], [[due]; 2]);
 }
 
 #[test]
@@ -89,7 +128,9 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
 
 #[test]
 fn a_time_between_the_backup_and_the_resume_is_told() {
-    let mut site = Site::new("{name: bill, notify: {to: [ops]}}\n{name: pay, after: [bill]}");
+    let mut site = Site::new("{name: bill, notify: {to: [ops]}}\n{name: pay, after: [bill]}\n{name: off/sync, notify: {to: [ops]}}");
+    site.pause("off");
+    site.patch("off/sync", json!({"schedule": "* * * * * *"}));
     // Jobs fire again 5 seconds after the resume.
     let due = (now_ms() / 1_000 + 4) * 1_000;
     site.patch("bill", json!({"schedule": schedule_for(due)}));

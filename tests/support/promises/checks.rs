@@ -92,7 +92,12 @@ impl<'a> Checks<'a> {
         let is_earlier = |it: &&&Command| it.started < command.started && it.shard == command.shard && !it.was_given_up;
         for earlier in truth.tries(job, due).iter().filter(is_earlier) {
             self.demand(earlier.ended <= command.started, DoneOnce, work, "the same work ran twice at once");
-            let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow
+            // An edit has made the job a plain one in between, and its try has replaced all parts.
+            let is_replaced = truth
+                .tries(job, due)
+                .iter()
+                .any(|it| it.shard.is_none() && earlier.shard.is_some() && (earlier.ended..command.started).contains(&it.started));
+            let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow && !is_replaced
                 || truth.is_done(root, due, Proof::Certain(command.started));
             self.demand(!was_done || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due), DoneOnce, work, "work was done again, unasked");
         }

@@ -15,7 +15,7 @@ use super::work::{Origin, Work};
 impl Ledger {
     /// Queues the end of an attempt. A retry that never started leaves the attempt before it.
     pub(crate) fn queue_end(&mut self, turn: &mut Turn, run: &OpenRun, row: Arc<Run>) {
-        if self.level() < OCCURRENCES || row.is_part() || self.is_part(run.id) {
+        if self.level() < OCCURRENCES || self.is_part(run.id) {
             return;
         }
         self.work.needed.forget_run(run.id);
@@ -101,7 +101,11 @@ impl Ledger {
 fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_by_hand }: Ended) {
     let job = row.job_id;
     let due = row.scheduled_at;
-    let verdict = Verdict::of_run(&row);
+    let verdict = if row.is_part() { Verdict::of_stray_part(&row) } else { Verdict::of_run(&row) };
+    // Nothing would have run in a pause, and no success could end the alarm.
+    if verdict.cause == Some(Cause::Restored) && ledger.jobs.get(&job).is_some_and(|job| ledger.is_paused(job, at)) {
+        return;
+    }
     // The backfill of a lost ledger has no id.
     let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));
     let is_manual = is_by_hand && backfill.is_none();
