@@ -12,7 +12,7 @@ use crate::state::shared::EngineState;
 use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_ledger::{Awaited, Command, Ledger, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::schedule::{Agenda, Due, JobFires};
+use chrono_flow_model::schedule::{Agenda, Due, JobFires, LocalClock};
 use chrono_flow_model::{Cause, Concern, Job, JobId, Occurrence, OccurrenceResult, RunId, Trigger, UnixMs, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -26,6 +26,8 @@ const HISTORY_WAIT: Duration = Duration::from_secs(1);
 /// The search passes over at most this many times that `overlap` has skipped.
 const PASSED_MAX: usize = 1_000;
 const RUNS_PER_ENTRY_MAX: usize = 1_000;
+/// The period of a daily job, also when the clocks change.
+const DAILY_MS: RangeInclusive<i64> = 23 * 3_600_000..=25 * 3_600_000;
 const NONE: Awaited = Awaited { due: None, verdict: None };
 
 /// The need of all runs with the same times.
@@ -121,12 +123,13 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         }
         awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await };
 
-        // A time from before the edit counts if it is later. It also stands in for this one, if it is nearer to that than to the one before.
+        // A time from before the edit counts if it is later, or stands in for this one.
         if is_edited {
             let is_unknown = awaited.verdict.is_none() && due.moved_from.is_none();
             let before = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
-            let after = before + origin(due).since(before) / 2;
-            match between(reader, job, after + 1, time).await.into_iter().rfind(|it| it.moved_from.is_none()) {
+            let counts =
+                |it: &Occurrence| it.moved_from.is_none() && (it.due_at > origin(due) || stands_in(it, &root, before, origin(due)));
+            match between(reader, job, before + 1, time).await.into_iter().rfind(counts) {
                 Some(other) => {
                     due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };
                     awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
@@ -144,6 +147,15 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         time = origin(due) - 1;
     }
     awaited
+}
+
+/// Whether work from before an edit is that of the time `due`, and not that of the time `before` it.
+fn stands_in(old: &Occurrence, root: &Job, before: UnixMs, due: UnixMs) -> bool {
+    if DAILY_MS.contains(&due.since(before)) {
+        old.date == Some(LocalClock::of(&root.spec).date(due))
+    } else {
+        due.since(old.due_at) < old.due_at.since(before)
+    }
 }
 
 /// Whether a move that today's calendar gives was really made, by the schedule or by a backfill.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{NEVER, Site, past_days};
+use super::site::{DAY_MS, NEVER, Site, past_days};
 use crate::api::instant;
 use crate::server::{eventually, now_ms};
 
@@ -96,14 +96,15 @@ fn a_backfill_asks_about_its_own_time() {
 
 #[test]
 fn an_edit_of_the_schedule_lets_no_import_stand_in_for_another_day() {
-    for hours_ago in [3, 5] {
+    for (old_hour, new_hour) in [(2, 1), (2, 3), (22, 2), (2, 22)] {
         let site = Site::new(JOBS);
-        let imports = past_days(&site, "a/import", 4);
-        let reports = past_days(&site, "report", 1);
-        site.patch("report", json!({"wait_max_s": 1}));
-        site.backfill("a/import", &imports[1..2], "missing");
-        past_days(&site, "a/import", hours_ago);
-        site.backfill("report", &reports[1..], "missing");
-        assert_eq!(site.done("report"), reports[1..2], "only one day has its import");
+        let day = (now_ms() / DAY_MS - 3) * DAY_MS;
+        site.patch("a/import", json!({"schedule": format!("0 {old_hour} * * *"), "time_zone": "UTC"}));
+        site.patch("report", json!({"schedule": "0 23 * * *", "time_zone": "UTC", "wait_max_s": 1}));
+        site.backfill("a/import", &[day + old_hour * 3_600_000], "missing");
+        site.patch("a/import", json!({"schedule": format!("0 {new_hour} * * *")}));
+        let reports = [day, day + DAY_MS].map(|day| day + 23 * 3_600_000);
+        site.backfill("report", &reports, "missing");
+        assert_eq!(site.done("report"), reports[..1], "from {old_hour} to {new_hour}: only the first day has its import");
     }
 }
