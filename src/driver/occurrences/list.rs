@@ -84,7 +84,9 @@ impl Reader<'_> {
         let above = |run: RunCursor| RunCursor { id: RunId(Uuid::from_u128(run.id.0.as_u128().saturating_add(1))), ..run };
         let mut top = query.after.map(|after| if after.shown > 0 { above(after.run) } else { after.run });
         let mut occurrences = self.skipped_across(query).await?;
-        let mut rows = (limit + limit / 8).max(READ_RUNS_MIN);
+        // An unfiltered list begins with runs that are still to come. In a filtered one, each spare run costs a search for its other tries.
+        let spare = if source.filter.states.is_empty() { limit / 8 } else { 0 };
+        let mut rows = (limit + spare).max(READ_RUNS_MIN);
         let mut rows_read = 0;
         let next = 'page: loop {
             let (families, end) = self.read(query, &source, top, rows).await?;
