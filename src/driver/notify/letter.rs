@@ -109,10 +109,13 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
     }
     if work.is_some_and(|work| work.result == OccurrenceResult::Unknown) {
         let repair = match run.skipped_from {
-            Some(_) => "a backfill with `only: all`".to_owned(),
+            Some(first) => {
+                let until = run.scheduled_at.plus_secs(1);
+                format!("chrono-flow job backfill {} --from {first} --until {until} --only all", ledger.root_of(run.job_id))
+            }
             None => format!("chrono-flow run repeat {}", run.id),
         };
-        return Some(format!(" Check its work. To run all of it for that time: {repair}"));
+        return Some(format!(" Check its work. To run all of it again: {repair}"));
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {

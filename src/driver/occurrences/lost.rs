@@ -1,10 +1,11 @@
-//! Finds the work that was open in a backup, or in a lost ledger (PROTOCOL K3). Its result is unknown, and no end of a run will tell that.
+//! Finds the work that was open in a backup, or in a lost ledger (PROTOCOL K3). No end of a run will tell its result.
 
 use std::collections::BTreeSet;
 
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand};
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
 use chrono_flow_store::RunFilter;
 
@@ -25,6 +26,8 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     }
     let mut times = Reader::strict(inner).open_at_backup().await?;
     times.extend(Reader::strict(inner).lost_flows().await?);
+    let failed = ledger.health().iter().filter_map(|(job, health)| Some((ledger.root_of(job), health.newest_failure()?.times.last)));
+    times.extend(failed);
     let hand_in = |work: &[LostWork], is_last| {
         let lost = OccurrenceCommand::Lost { at: inner.clock.wall(), work: work.to_vec(), is_last };
         inner.proposer.propose(vec![Command::Occurrence(lost)])
@@ -65,20 +68,43 @@ impl Reader<'_> {
         Ok(times)
     }
 
-    /// The unknown occurrences of these roots and their steps. A root comes first, because it tells the targets that it shares.
+    /// Whether a failure has left its message to a retry, of which nothing is on record.
+    fn has_lost_retry(&self, family: &Family) -> bool {
+        let attempts_max = |run: &Run| self.ledger.job(run.job_id).map_or(0, |job| job.spec.retry.max_attempts);
+        let mut failed = family.runs.iter().filter(|run| matches!(run.state, RunState::Failed | RunState::TimedOut) && !run.has_parts());
+        // The number of a ledger is the time of its founding. This one has seen later ends itself.
+        let founded_at = UnixMs(self.ledger.number() as i64);
+        failed.any(|run| {
+            run.finished_at < Some(founded_at)
+                && run.attempt < attempts_max(run)
+                && family.runs.iter().all(|it| it.retry_of != Some(run.id))
+        })
+    }
+
+    /// The occurrences of these roots and their steps that nobody has told. A root comes first, because it tells the targets that it
+    /// shares.
     async fn lost_work(&mut self, times: &[(JobId, UnixMs)]) -> Result<Vec<LostWork>, EngineError> {
         let with_steps = |&(root, due): &(JobId, UnixMs)| self.ledger.later_steps(root).into_iter().map(move |step| (step, due));
         let all = Vec::from_iter(times.iter().copied().chain(times.iter().flat_map(with_steps)));
         let mut work = Vec::new();
         for family in self.families_at(all).await? {
-            for it in family.occurrences.iter().filter(|it| it.result == OccurrenceResult::Unknown && it.count == 1) {
+            let has_lost_retry = self.has_lost_retry(&family);
+            let is_untold = |it: &&Occurrence| match it.result {
+                OccurrenceResult::Unknown => it.count == 1,
+                result => has_lost_retry && result == OccurrenceResult::Failed,
+            };
+            for it in family.occurrences.iter().filter(is_untold) {
                 let own = family.run(it.run_id).filter(|run| run.job_id == it.job_id);
                 // This one has ended in the new ledger, which has judged it then.
                 if own.is_some_and(|run| run.reason == Some(Reason::FlowLost)) {
                     continue;
                 }
                 let is_overtaken = self.newest_done(it.job_id, Some(it.due_at)).await?.is_some();
-                let run = own.cloned().unwrap_or_else(|| without_row(it));
+                let mut run = own.cloned().unwrap_or_else(|| without_row(it));
+                if it.result == OccurrenceResult::Failed && it.step.is_some() {
+                    run =
+                        Run { state: RunState::Failed, error: Some("a later step failed".into()), exit_code: None, worker_id: None, ..run };
+                }
                 work.push(LostWork { run, verdict: it.verdict(), is_manual: it.is_manual, is_partial: it.is_partial, is_overtaken });
             }
         }

@@ -40,7 +40,7 @@ pub enum OccurrenceCommand {
     },
 }
 
-/// An occurrence whose result is unknown.
+/// An occurrence whose result is unknown, or a failure whose retry was lost.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct LostWork {
     pub run: Run,

@@ -38,8 +38,7 @@ pub fn as_state(occurrence: &Occurrence) -> RunState {
         OccurrenceResult::Done => RunState::Succeeded,
         OccurrenceResult::Incomplete if occurrence.verdict().concern() != Concern::Failure => RunState::Cancelled,
         OccurrenceResult::Failed | OccurrenceResult::Incomplete => RunState::Failed,
-        OccurrenceResult::Missed | OccurrenceResult::Excused => RunState::Skipped,
-        OccurrenceResult::Unknown => RunState::Lost,
+        OccurrenceResult::Missed | OccurrenceResult::Excused | OccurrenceResult::Unknown => RunState::Skipped,
     }
 }
 

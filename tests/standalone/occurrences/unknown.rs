@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has, schedule_for};
-use crate::server::{now_ms, wait_until_ms};
+use crate::server::{eventually, now_ms, wait_until_ms};
 
 const FLOW: &str = "{name: bill, notify: {to: [ops]}}
                     {name: pay, after: [bill]}
@@ -42,6 +42,7 @@ fn a_lost_flow_is_told_until_it_is_repeated() {
         site.has_metric("bill", "overdue", 1);
         assert_eq!(site.done("mail"), [before]);
 
+        assert_eq!(site.ask("mark-done", "bill", due, json!({"reason": "seen"}), 409)["code"], "history_unknown");
         site.repeat("bill", due);
         site.hears("ops", &["bill recovery"]);
         site.hears("team", &["mail recovery"]);
@@ -124,6 +125,24 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
         site.ends(job, due, "unknown");
         assert_listed_as_unknown(&site, job);
     }
+}
+
+#[test]
+fn a_failure_is_told_if_its_retry_is_lost_with_the_ledger() {
+    let mut site = Site::new(
+        "{name: a/sync, retry: {max_attempts: 2, backoff_s: 600}, notify: {to: [ops]}}
+         {name: b/bill, notify: {to: [ops]}}
+         {name: b/pay, after: [b/bill], retry: {max_attempts: 2, backoff_s: 600}}
+         {name: c/told, retry: {max_attempts: 2, backoff_s: 0}, notify: {to: [ops]}}",
+    );
+    for (root, failing) in [("a/sync", "a/sync"), ("b/bill", "b/pay"), ("c/told", "c/told")] {
+        site.set(failing, "fail");
+        site.run(root);
+        eventually("it has failed", || site.list(&format!("{}/runs?state=failed", site.path(failing))).pop());
+    }
+    site.hears("ops", &["c/told failure"]);
+    site.lose_ledger();
+    site.hears("ops", &["a/sync failure", "b/bill failure"]);
 }
 
 #[test]

@@ -116,7 +116,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::ValuesChanged(step) => FlowError::new(
             "values_changed",
             "an earlier step has written other values since some parts of this step succeeded",
-            "Run all its parts again, with `from`",
+            "To run all its parts again: chrono-flow run resume RUN --from STEP",
         )
         .about(names(ledger, [step])),
         Unfit::NoSuchStep => FlowError::no_such_step(),

@@ -171,6 +171,8 @@ impl Planner<'_> {
     fn check_mark(&self, run: &Run) -> Result<(), Objection> {
         if run.is_part() {
             return Err(Objection::IsPart);
+        } else if self.root.result == OccurrenceResult::Unknown && self.root.step.is_some() {
+            return Err(Objection::StepsUnknown);
         } else if self.is_done(run.job_id) || self.is_needless(run.job_id) {
             let left = self.family.occurrences.iter().filter(|it| it.job_id != self.root.job_id && it.verdict().has_work_left());
             return Err(Objection::DoneAlready(left.map(|it| it.job_name.clone()).collect()));

@@ -129,17 +129,14 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
 /// A skipped root starts no flow, but each of its steps has an occurrence.
 fn judge_steps_of_skipped(ledger: &mut Ledger, turn: &mut Turn, root: &Work) {
     let steps = ledger.steps_at(root.job(), root.due());
-    let unstarted = if root.verdict.result == OccurrenceResult::Unknown {
-        root.verdict
-    } else {
-        Verdict::new(OccurrenceResult::Missed, Cause::Upstream)
-    };
+    let is_unknown = root.verdict.result == OccurrenceResult::Unknown;
+    let unstarted = if is_unknown { root.verdict } else { Verdict::new(OccurrenceResult::Missed, Cause::Upstream) };
     let tries = steps.iter().map(|step| (if step.after.is_empty() { root.verdict } else { unstarted }, &step.after[..]));
     for (step, verdict) in steps.iter().zip(Verdict::of_steps(tries)).skip(1) {
         let Some(job) = step.job_id else { continue };
         let run = Run {
-            reason: Some(Reason::Upstream),
-            error: Some("the root of its flow was skipped".into()),
+            reason: Some(if is_unknown { Reason::Unknown } else { Reason::Upstream }),
+            error: (!is_unknown).then(|| "the root of its flow was skipped".into()),
             finished_at: Some(root.at),
             skipped_from: root.run.skipped_from,
             skipped_count: root.run.skipped_count,
