@@ -10,6 +10,8 @@ use uuid::Uuid;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::{ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Run, UnixMs};
 
+/// Stands for all jobs, in place of a folder.
+pub(crate) const ALL: &str = "";
 /// The level from which PagerDuty and Healthchecks get messages of their own shape, and hung runs are reported. Below it, other members
 /// would get a different ledger.
 pub const MONITORS_LEVEL: u32 = 4;

@@ -36,8 +36,8 @@ impl Work {
     pub(super) fn of(ledger: &Ledger, run: &Run, detail: &Detail) -> Work {
         let root = ledger.packed_job(ledger.root_of(run.job_id));
         let due = Due { at: run.scheduled_at, moved_from: detail.moved_from };
-        let origin = root.map_or(due.at, |root| ledger.origin_of(root, due, detail.found_by));
-        let clock = root.map_or_else(|| LocalClock::of(&JobSpec::default()), |root| ledger.clock_of(root, due.at, detail.found_by));
+        let origin = root.map_or(due.at, |root| ledger.days().origin_of(root, due, detail.found_by));
+        let clock = root.map_or_else(|| LocalClock::of(&JobSpec::default()), |root| ledger.days().clock_of(root, due.at, detail.found_by));
         let not_done = match &detail.remark {
             Some(Remark::Left(left)) => left.clone(),
             Some(Remark::Backfill { times, .. }) => times.iter().copied().map(Times::one).collect(),

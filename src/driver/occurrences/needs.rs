@@ -87,7 +87,7 @@ fn questions(ledger: &Ledger, renews: bool) -> BTreeMap<Question, Vec<RunId>> {
     for run in ledger.open_runs().filter(|run| run.assigned.is_none() && run.trigger != Trigger::Retry && is_at_gate(run.id)) {
         let needs = ledger.ties(run.job).into_iter().flat_map(|ties| &ties.needs).filter(|(_, within_s)| *within_s == 0);
         for job in needs.map(|(link, _)| link.id).filter(|job| renews || ledger.needed().awaited(run.id, *job).is_none()) {
-            let Some((root, time)) = ledger.day_of(run) else { continue };
+            let Some((root, time)) = ledger.days().of_run(run) else { continue };
             let root = root.unpack();
             let previous = agenda(ledger, &root).newest_run(time - 1).map(origin);
             questions.entry(Question { job, time, previous }).or_default().push(run.id);

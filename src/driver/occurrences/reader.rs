@@ -121,8 +121,8 @@ impl<'a> Reader<'a> {
 
     fn date(&self, it: &Occurrence, found_by: Option<RunId>) -> Option<Date> {
         let root = self.ledger.packed_job(self.ledger.root_of(it.job_id))?;
-        let origin = self.ledger.origin_of(root, Due { at: it.due_at, moved_from: it.moved_from }, found_by);
-        Some(self.ledger.clock_of(root, it.due_at, found_by).date(origin))
+        let origin = self.ledger.days().origin_of(root, Due { at: it.due_at, moved_from: it.moved_from }, found_by);
+        Some(self.ledger.days().clock_of(root, it.due_at, found_by).date(origin))
     }
 
     pub fn add_stored(&self, found: &mut Found, rows: Vec<Run>) {

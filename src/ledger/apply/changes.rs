@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::apply::occurrences::Alarms;
 use crate::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
 use crate::packed::{Definition, Head, PackedJob};
 use crate::state::{Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
@@ -142,7 +143,7 @@ impl Ledger {
             self.stop_backfills(turn, write.at, id, Reason::Paused);
             // The steps after a paused step get runs, which tell it.
             if self.root_of(id) == id {
-                self.tell_cut_off(write.at, id, None);
+                Alarms(self).tell_cut_off(write.at, id, None);
             }
         }
         if old_head.name != head.name {
@@ -241,7 +242,7 @@ impl Ledger {
         self.end_marks(turn, write.at, id);
         self.keep_day(write.at, &old, None);
         self.work.joined.remove(&id);
-        self.tell_cut_off(write.at, id, None);
+        Alarms(self).tell_cut_off(write.at, id, None);
         let incidents = self.incidents_of(id);
         let hash = self.uncount(&old);
         self.names.remove(&(hash, id));
@@ -345,7 +346,7 @@ impl Ledger {
             }
             let roots = self.flows.children.iter().map(|(parent, _)| *parent).filter(|job| self.parents_of(*job).next().is_none());
             for root in BTreeSet::from_iter(roots.filter(|job| self.jobs.get(job).is_some_and(|job| lies_in(job.head().name, path)))) {
-                self.tell_cut_off(now, root, Some(path));
+                Alarms(self).tell_cut_off(now, root, Some(path));
             }
         }
         let open = self.open_of_job.keys().chain(&self.past.of_job).map(|(job, _)| *job);

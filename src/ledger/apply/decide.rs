@@ -1,5 +1,6 @@
 //! Applies decisions: the fates of fires (PROTOCOL B2, B4, B7, B9), and of waiting fires.
 
+use crate::apply::occurrences::Ends;
 use crate::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
 use crate::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -67,7 +68,7 @@ impl Ledger {
         let row = self.leave_row(turn, row);
         // A fire that a calendar closes or merges is no work of its own. A moved one can have the same instant.
         if !matches!(skip.reason, Reason::Calendar | Reason::Superseded) {
-            self.queue_skip(turn, row, at);
+            Ends(self).queue_skip(turn, row, at);
         }
         self.tell_end(id);
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::apply::occurrences::Ends;
 use crate::command::{Closing, Effect, Reply, Request};
 use crate::groups::GroupId;
 use crate::packed::PackedJob;
@@ -47,7 +48,7 @@ impl Ledger {
         if self.group(id).is_none() {
             return self.cancel_run(turn, at, id, reason);
         }
-        self.stop_group(turn, at, GroupId::of_flow(id), (RunState::Cancelled, reason));
+        self.flows.stop_group(turn, at, GroupId::of_flow(id), (RunState::Cancelled, reason));
         Reply::Done
     }
 
@@ -99,7 +100,7 @@ impl Ledger {
             (Some(reason), _) => self.end(turn, run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at)),
             (None, Some(reason)) => self.end(turn, run, &Outcome::unstarted(RunState::Skipped, Some(reason), at)),
             (None, None) => {
-                self.free_locks(run);
+                self.flows.free_locks(run);
                 self.change_run(turn, run.id, |run| run.assigned = None);
             }
         }
@@ -140,8 +141,8 @@ impl Ledger {
             }
             self.work.adopted.extend(is_adopted.then_some((next.id, ())));
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
-            self.note_retry(run.id, next.id);
-            self.defer_end(turn, run.id, next.id);
+            self.flows.note_retry(run.id, next.id);
+            Ends(self).defer(turn, run.id, next.id);
             self.inherit_backfill(run.id, next.id, run.scheduled_at);
             self.open(turn, *next, None);
         } else {
@@ -198,7 +199,7 @@ impl Ledger {
         // The success counts if the retry never starts, so the flow goes on. The values of two tries of a part would be mixed.
         if let Some(retry) = retry.as_ref().filter(|retry| judges && (retry.assigned.is_none() || !self.is_part(retry.id))) {
             self.work.before_retry.get_mut(&retry.id).into_iter().for_each(|before| *before = Arc::new(row.clone()));
-            member.and_then(|place| self.note_late_success(turn, place, row));
+            member.and_then(|place| self.flows.note_late_success(turn, place, row));
         }
         if let Some(retry) = retry.as_ref().filter(|retry| retry.assigned.is_none()) {
             self.end(turn, retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
@@ -207,10 +208,10 @@ impl Ledger {
             }
         }
         if !judges || retry.is_none() && is_news {
-            member.filter(|place| has_ended(self, place)).and_then(|place| self.note_late_success(turn, place, row));
+            member.filter(|place| has_ended(self, place)).and_then(|place| self.flows.note_late_success(turn, place, row));
         }
         if judges && retry.is_none() && is_news {
-            self.judge_late_success(turn, at, Arc::new(row.clone()), member);
+            Ends(self).judge_late_success(turn, at, Arc::new(row.clone()), member);
         }
     }
 
@@ -225,7 +226,7 @@ impl Ledger {
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
         // Below level 7, a pause also counts when it is over.
         let is_recalled = run.recalled.is_some_and(|reason| reason != Reason::Paused || self.level() < OCCURRENCES);
-        let Some((losses, wait_ms)) = waits(run, self.attempts_before(run.id), is_recalled, outcome, &spec) else {
+        let Some((losses, wait_ms)) = waits(run, self.flows.attempts_before(run.id), is_recalled, outcome, &spec) else {
             // A command that crashes its workers must not move to another one.
             let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
             return if is_loss { Next::Quarantine } else { Next::Nothing };

@@ -37,6 +37,7 @@ use super::packed::PackedJob;
 use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank, change_bytes};
 
 use audit::Before;
+use occurrences::Ends;
 use turn::Turn;
 
 /// Maximum number of attempts of one launch: those that failed, and those that were lost with their workers.
@@ -95,7 +96,7 @@ impl Ledger {
                     self.jobs.clone().keys().for_each(|job| self.reset_coverage(*job));
                 }
                 if before < OCCURRENCES && level >= OCCURRENCES {
-                    self.begin_to_judge();
+                    occurrences::at_rise(self);
                 }
                 Reply::Done
             }
@@ -155,7 +156,9 @@ impl Ledger {
     /// Ends an open run. A fan-out only stops its parts, and is closed when they have ended.
     fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         match self.membership(run.id).filter(|_| self.is_spread(run.id)).map(|place| GroupId::of_parts(place.id, place.step)) {
-            Some(parts) => self.stop_group(turn, outcome.finished_at, parts, (outcome.state, outcome.reason.unwrap_or(Reason::Requested))),
+            Some(parts) => {
+                self.flows.stop_group(turn, outcome.finished_at, parts, (outcome.state, outcome.reason.unwrap_or(Reason::Requested)))
+            }
             None => self.close_run(turn, run, outcome),
         }
     }
@@ -187,7 +190,7 @@ impl Ledger {
         turn.touch(Effect::Run(run.id));
         turn.touch(Effect::Waiting(run.job));
         let row = self.leave_row(turn, row);
-        self.queue_end(turn, run, row);
+        Ends(self).queue(turn, run, row);
     }
 
     fn wait(&mut self, turn: &mut Turn, waiting: Waiting) {
@@ -210,7 +213,7 @@ impl Ledger {
         self.stop_waiting(turn, waiting);
         row.close(&Outcome::unstarted(state, Some(reason), at));
         let row = self.leave_row(turn, row);
-        self.queue_skip(turn, row, at);
+        Ends(self).queue_skip(turn, row, at);
         self.tell_end(waiting.id);
     }
 

@@ -6,13 +6,11 @@
 
 use std::sync::Arc;
 
-use crate::messages::{About, MONITORS_LEVEL, Message};
+use crate::messages::{ALL, About, MONITORS_LEVEL, Message};
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{ClusterTrouble, Event, JobId, Reason, Run, TargetKind, UnixMs};
-
-use super::notifications::ALL;
 
 /// An open incident at a target.
 pub(super) enum Incident {

@@ -12,8 +12,9 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::apply::occurrences::{Alarms, RunAlarms};
 use crate::command::{NotificationUpdate, Reply};
-use crate::messages::{About, Message};
+use crate::messages::{ALL, About, Message};
 use crate::packed::PackedJob;
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::folders_of;
@@ -28,8 +29,6 @@ use chrono_flow_model::{
 const WAITING_MAX: u32 = 2_000;
 /// How many runs a message names. Further ones are counted.
 const RUNS_MAX: usize = 20;
-/// Stands for all jobs, in place of a folder.
-pub(super) const ALL: &str = "";
 
 impl Ledger {
     pub fn target(&self, name: &str) -> Option<Target> {
@@ -167,13 +166,13 @@ impl Ledger {
         }
         let Some(rule) = self.rule_for(run.job_id) else { return };
         if self.level() >= OCCURRENCES {
-            return self.tell_slow(at, id, run, event, rule);
+            return Alarms(self).tell_slow(at, id, run, event, rule);
         }
         let mut trouble = self.notifications.troubles.get(&run.job_id).cloned().unwrap_or_default();
         let (events, failures) = (trouble.begin(event, &rule), trouble.failures);
-        self.keep_trouble(run.job_id, trouble);
+        RunAlarms(self).keep_trouble(run.job_id, trouble);
         let run = Arc::new(run);
-        events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, &run, failures));
+        events.into_iter().for_each(|event| RunAlarms(self).tell_jobs(at, event, &rule, &run, failures));
     }
 
     fn tell_cluster(&mut self, at: UnixMs, troubles: Vec<ClusterTrouble>) {

@@ -104,7 +104,7 @@ impl Ledger {
         if self.level() >= OCCURRENCES {
             self.work.adopted.insert(id, ());
         }
-        self.index_locks(&run);
+        self.flows.index_locks(&run);
         self.open_of_job.insert((run.job, id), ());
         self.open.insert(id, Arc::new(run));
     }

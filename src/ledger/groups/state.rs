@@ -203,6 +203,14 @@ impl FlowState {
         }
     }
 
+    pub fn flow(&self, id: RunId) -> Option<&Arc<Group>> {
+        self.groups.get(&GroupId::of_flow(id))
+    }
+
+    pub fn membership(&self, run: RunId) -> Option<&Membership> {
+        self.seats.get(&run).map(|seat| &seat.membership)
+    }
+
     /// A group that must exist.
     pub fn group(&self, id: GroupId) -> Result<&Arc<Group>, Broken> {
         self.groups.get(&id).ok_or(Broken("a flow or a fan-out is missing"))

@@ -27,7 +27,7 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
         job.spec.starts_at.filter(is_before).map(|start| format!("The job has no instants before its `starts_at`, {start}.")),
         (request.only == Only::Missing && is_before(&job.created_at))
             .then(|| format!("The job was created at {}. Earlier instants count as missing, unless a backfill ran them.", job.created_at)),
-        ledger.zones_since(job.id, request.from).next_back().map(|(until, zone)| {
+        ledger.days().zones_since(job.id, request.from).next_back().map(|(until, zone)| {
             format!("Until {until}, the job had the zone {zone}. The backfill takes today's, so it can run days that are done.")
         }),
         names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),

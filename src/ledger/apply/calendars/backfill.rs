@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::apply::occurrences::Alarms;
 use crate::apply::turn::Turn;
 use crate::backfills::OpenBackfill;
 use crate::command::{Effect, Reply, Request, Unfit};
@@ -227,7 +228,7 @@ impl Ledger {
         }
         self.past.of_job.remove(&(ended.job_id, id));
         self.past.open.remove(&id);
-        self.report_backfill(at, &ended);
+        Alarms(self).report_backfill(at, &ended);
         self.past.ended.insert(id, Arc::new(ended));
         Some(())
     }

@@ -16,7 +16,7 @@ impl Ledger {
     /// The job whose value a run gets: its own, or that of its root. None for manual runs, backfills, and repeats of what was done.
     pub fn coverage_source(&self, run: &OpenRun) -> Option<JobId> {
         match self.membership(run.id) {
-            Some(_) if self.repeat_of(run.id).is_some_and(|round| round.is_recalled) => None,
+            Some(_) if self.flows.repeat_of(run.id).is_some_and(|round| round.is_recalled) => None,
             Some(place) => self.group(place.id).filter(|flow| self.is_scheduled_flow(place.id, flow)).map(|flow| flow.job()),
             None => (!run.is_by_hand).then_some(run.job),
         }

@@ -25,54 +25,84 @@ fn clock_in(text: &str) -> LocalClock {
     LocalClock::of_schedule(schedule.as_deref(), time_zone.as_deref().unwrap_or("UTC"))
 }
 
-#[doc(hidden)]
-impl Ledger {
+/// Answers which day some work is for.
+#[derive(Clone, Copy)]
+pub struct Days<'a>(&'a Ledger);
+
+impl<'a> Days<'a> {
     /// The zones that a job has given up after this time, the oldest first.
-    pub fn zones_since(&self, job: JobId, at: UnixMs) -> impl DoubleEndedIterator<Item = (UnixMs, &str)> {
-        self.work.zones.range((job, at + 1)..=(job, UnixMs::MAX)).map(|((_, until), zone)| (*until, &**zone))
+    pub fn zones_since(self, job: JobId, at: UnixMs) -> impl DoubleEndedIterator<Item = (UnixMs, &'a str)> {
+        self.0.work.zones.range((job, at + 1)..=(job, UnixMs::MAX)).map(|((_, until), zone)| (*until, &**zone))
     }
 
     /// The clock for the work of a root: that of its due time, or that by which a backfill has found this time.
-    pub fn clock_of(&self, root: &PackedJob, due: UnixMs, backfill: Option<RunId>) -> LocalClock {
+    pub fn clock_of(self, root: &PackedJob, due: UnixMs, backfill: Option<RunId>) -> LocalClock {
         let earlier = self.zones_since(root.head().id, backfill.map_or(due, RunId::instant)).next();
         earlier.and_then(|(_, zone)| LocalClock::named(zone)).unwrap_or_else(|| clock_in(root.spec_text()))
     }
 
     /// The backfill that has found the time of a run, or of the work that it repairs.
-    pub(crate) fn found_by(&self, run: RunId, flow: Option<RunId>) -> Option<RunId> {
-        self.backfill_of(run).or_else(|| self.backfill_of(flow?)).or_else(|| self.flows.rounds.get(&flow?)?.found_by)
+    pub(crate) fn found_by(self, run: RunId, flow: Option<RunId>) -> Option<RunId> {
+        self.0.backfill_of(run).or_else(|| self.0.backfill_of(flow?)).or_else(|| self.0.flows.rounds.get(&flow?)?.found_by)
     }
 
     /// The latest time by the schedule that the work of a root for this due time stands for. Like the clock, it goes by the calendar that
     /// has given this time.
-    pub fn origin_of(&self, root: &PackedJob, mut due: Due, backfill: Option<RunId>) -> UnixMs {
-        due.moved_from = due.moved_from.or_else(|| Some(self.calendars.marks.get(&root.head().id)?.moves_to.get(&due.at)?.from));
+    pub fn origin_of(self, root: &PackedJob, mut due: Due, backfill: Option<RunId>) -> UnixMs {
+        due.moved_from = due.moved_from.or_else(|| Some(self.0.calendars.marks.get(&root.head().id)?.moves_to.get(&due.at)?.from));
         if root.mentions("when_closed")
             && let root = root.unpack()
             && root.spec.when_closed != WhenClosed::Skip
             && let Ok(fires) = JobFires::since_ever(&root)
         {
-            let as_of = |id: RunId| self.past.open.get(&id).map_or(id.instant() + EDIT_AHEAD_MS, |open| open.as_of + 1);
-            return self.agenda_at(&root, fires, backfill.map_or(due.at, as_of)).latest_origin(due);
+            let as_of = |id: RunId| self.0.past.open.get(&id).map_or(id.instant() + EDIT_AHEAD_MS, |open| open.as_of + 1);
+            return self.0.agenda_at(&root, fires, backfill.map_or(due.at, as_of)).latest_origin(due);
         }
         due.moved_from.unwrap_or(due.at)
     }
 
     /// The root of a run, and the time that it stands for.
-    pub fn day_of(&self, run: &OpenRun) -> Option<(&PackedJob, UnixMs)> {
+    pub fn of_run(self, run: &OpenRun) -> Option<(&'a PackedJob, UnixMs)> {
         let root = self.root_of_run(run)?;
-        let due = Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) };
-        Some((root, self.origin_of(root, due, self.found_by(run.id, self.membership(run.id).map(|place| place.id)))))
+        let due = Due { at: run.scheduled_at, moved_from: self.0.moved_from(&run.to_run(self.0)) };
+        Some((root, self.origin_of(root, due, self.found_by(run.id, self.0.membership(run.id).map(|place| place.id)))))
     }
 
-    fn root_of_run(&self, run: &OpenRun) -> Option<&PackedJob> {
-        let of_flow = self.membership(run.id).and_then(|place| {
-            let flow = self.group(place.id)?;
+    fn root_of_run(self, run: &OpenRun) -> Option<&'a PackedJob> {
+        let of_flow = self.0.membership(run.id).and_then(|place| {
+            let flow = self.0.group(place.id)?;
             // A manual flow can begin in the middle.
-            let root = if self.is_of_due_time(place.id, flow) { flow.job() } else { self.root_of(flow.job()) };
-            self.flows.rounds.get(&place.id).and_then(|round| round.first_root.as_ref()).or(self.jobs.get(&root))
+            let root = if self.0.is_of_due_time(place.id, flow) { flow.job() } else { self.0.root_of(flow.job()) };
+            self.0.flows.rounds.get(&place.id).and_then(|round| round.first_root.as_ref()).or(self.0.jobs.get(&root))
         });
-        of_flow.or_else(|| self.jobs.get(&self.root_of(run.job)))
+        of_flow.or_else(|| self.0.jobs.get(&self.0.root_of(run.job)))
+    }
+
+    /// None if the worker can tell the day from the job and the due time.
+    pub(crate) fn variables(self, run: &OpenRun) -> Option<Values> {
+        let is_step = self.0.is_step(run.job) || self.0.membership(run.id).is_some_and(|place| place.step > 0);
+        let may_move = self.0.calendars.marks.contains_key(&run.job)
+            || run.job(self.0)?.mentions("when_closed")
+            || self.0.flows.repeat_of(run.id).is_some();
+        if !is_step && !may_move && self.zones_since(run.job, run.scheduled_at).next().is_none() {
+            return None;
+        }
+        let (root, origin) = self.of_run(run)?;
+        let clock = self.clock_of(root, run.scheduled_at, self.found_by(run.id, self.0.membership(run.id).map(|place| place.id)));
+        let mut day =
+            Values::from([(DATE_VARIABLE.into(), clock.date(origin).to_string()), (TIME_ZONE_VARIABLE.into(), clock.zone_name().into())]);
+        day.extend((origin != run.scheduled_at).then(|| (MOVED_FROM_VARIABLE.into(), origin.to_string())));
+        // A job that sets such a name itself keeps its value.
+        let own = run.job(self.0)?.unpack().spec;
+        day.retain(|name, _| !own.env.contains_key(name) && !own.parameters.contains_key(name));
+        Some(day)
+    }
+}
+
+impl Ledger {
+    #[doc(hidden)]
+    pub fn days(&self) -> Days<'_> {
+        Days(self)
     }
 
     /// A job is being deleted, or gets this new text. Its earlier work keeps its day, and so do the flows that are planned.
@@ -86,7 +116,7 @@ impl Ledger {
         if leaves_zone {
             self.work.zones.entry((job, at)).or_insert_with(|| zone.into());
             let kept = if new.is_some() { ZONES_MAX } else { 0 };
-            for until in Vec::from_iter(self.zones_since(job, UnixMs::MIN).rev().skip(kept).map(|(until, _)| until)) {
+            for until in Vec::from_iter(self.days().zones_since(job, UnixMs::MIN).rev().skip(kept).map(|(until, _)| until)) {
                 self.work.zones.remove(&(job, until));
             }
         }
@@ -96,36 +126,18 @@ impl Ledger {
             Vec::from_iter(self.open_runs_of(job).map(|run| run.id)).into_iter().for_each(|run| self.work.needed.forget_run(run));
         }
         if leaves_zone || may_merge {
-            self.keep_root(job);
+            keep_root(self, job);
         }
     }
+}
 
-    /// The flows of a job go on with the present revision of its root.
-    fn keep_root(&mut self, job: JobId) {
-        let may_have_flows = self.ties(job).is_some() || self.children_of(job).next().is_some() || self.flows.open_of(job).next().is_some();
-        let Some(first) = self.jobs.get(&self.root_of(job)).filter(|_| may_have_flows).cloned() else { return };
-        let flows = self.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);
-        for flow in Vec::from_iter(flows) {
-            self.flows.round_mut(flow).first_root.get_or_insert_with(|| first.clone());
-        }
-    }
-
-    /// None if the worker can tell the day from the job and the due time.
-    pub(crate) fn day_variables(&self, run: &OpenRun) -> Option<Values> {
-        let is_step = self.is_step(run.job) || self.membership(run.id).is_some_and(|place| place.step > 0);
-        let may_move =
-            self.calendars.marks.contains_key(&run.job) || run.job(self)?.mentions("when_closed") || self.repeat_of(run.id).is_some();
-        if !is_step && !may_move && self.zones_since(run.job, run.scheduled_at).next().is_none() {
-            return None;
-        }
-        let (root, origin) = self.day_of(run)?;
-        let clock = self.clock_of(root, run.scheduled_at, self.found_by(run.id, self.membership(run.id).map(|place| place.id)));
-        let mut day =
-            Values::from([(DATE_VARIABLE.into(), clock.date(origin).to_string()), (TIME_ZONE_VARIABLE.into(), clock.zone_name().into())]);
-        day.extend((origin != run.scheduled_at).then(|| (MOVED_FROM_VARIABLE.into(), origin.to_string())));
-        // A job that sets such a name itself keeps its value.
-        let own = run.job(self)?.unpack().spec;
-        day.retain(|name, _| !own.env.contains_key(name) && !own.parameters.contains_key(name));
-        Some(day)
+/// The flows of a job go on with the present revision of its root.
+fn keep_root(ledger: &mut Ledger, job: JobId) {
+    let may_have_flows =
+        ledger.ties(job).is_some() || ledger.children_of(job).next().is_some() || ledger.flows.open_of(job).next().is_some();
+    let Some(first) = ledger.jobs.get(&ledger.root_of(job)).filter(|_| may_have_flows).cloned() else { return };
+    let flows = ledger.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);
+    for flow in Vec::from_iter(flows) {
+        ledger.flows.round_mut(flow).first_root.get_or_insert_with(|| first.clone());
     }
 }

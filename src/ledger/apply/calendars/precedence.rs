@@ -40,6 +40,6 @@ impl Ledger {
             return false;
         }
         let runs = self.open_runs_of(job).filter(|run| !self.stands_by(run)).map(|run| run.id);
-        runs.chain(self.flows_of(job).map(|(flow, _)| flow)).any(|id| self.backfill_of(id).is_some() || self.repeat_of(id).is_some())
+        runs.chain(self.flows_of(job).map(|(flow, _)| flow)).any(|id| self.backfill_of(id).is_some() || self.flows.repeat_of(id).is_some())
     }
 }

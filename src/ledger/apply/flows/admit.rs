@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::apply::turn::Turn;
 use crate::command::Effect;
-use crate::groups::GroupId;
+use crate::groups::{FlowState, GroupId};
 use crate::occurrences::Awaited;
 use crate::state::{Ledger, OpenRun};
 use crate::ties::{Link, Ties};
@@ -135,21 +135,9 @@ impl Ledger {
         self.assign_to(&mut admitted, Some(session));
         if !self.locks_for(&run).is_empty() {
             self.flows.waited_since.insert(id, self.waits_since(&run));
-            self.index_locks(&admitted);
+            self.flows.index_locks(&admitted);
         }
         self.change_run(turn, id, |run| *run = admitted);
-    }
-
-    /// Adds an assigned run to the index of holders.
-    pub(crate) fn index_locks(&mut self, run: &OpenRun) {
-        self.flows.holders.extend(run.ties().into_iter().flat_map(|ties| ties.locks).map(|lock| (lock, run.id)));
-    }
-
-    /// Removes a run from that index, before its assignment ends.
-    pub(crate) fn free_locks(&mut self, run: &OpenRun) {
-        if !self.flows.holders.is_empty() {
-            run.ties().into_iter().flat_map(|ties| ties.locks).for_each(|lock| drop(self.flows.holders.remove(&(lock, run.id))));
-        }
     }
 }
 
@@ -157,5 +145,19 @@ impl OpenRun {
     /// The ties of the revision that a worker has.
     pub(super) fn ties(&self) -> Option<Ties> {
         Ties::of(&self.assigned.as_ref()?.job)
+    }
+}
+
+impl FlowState {
+    /// Adds an assigned run to the index of holders.
+    pub(crate) fn index_locks(&mut self, run: &OpenRun) {
+        self.holders.extend(run.ties().into_iter().flat_map(|ties| ties.locks).map(|lock| (lock, run.id)));
+    }
+
+    /// Removes a run from that index, before its assignment ends.
+    pub(crate) fn free_locks(&mut self, run: &OpenRun) {
+        if !self.holders.is_empty() {
+            run.ties().into_iter().flat_map(|ties| ties.locks).for_each(|lock| drop(self.holders.remove(&(lock, run.id))));
+        }
     }
 }

@@ -55,7 +55,7 @@ impl Ledger {
             let mut parents = self.ties(job).filter(|_| !is_root).into_iter().flat_map(|ties| &ties.after).map(|(link, _)| link);
             let missing_parent = parents.find(|link| !jobs.contains(&link.id) && (is_whole || !self.has_job(link.id)));
             let missing_parent = missing_parent.map(|link| link.name.clone());
-            Arc::new(Member { after, missing_parent, run: run.filter(|_| is_root), ..self.pending(job) })
+            Arc::new(Member { after, missing_parent, run: run.filter(|_| is_root), ..pending(self, job) })
         };
         self.in_order(jobs).into_iter().map(member).collect()
     }
@@ -75,11 +75,6 @@ impl Ledger {
         self.flows.begin(GroupId::of_flow(id), Group::new(root.scheduled_at, members));
     }
 
-    fn pending(&self, job: JobId) -> Member {
-        let (name, revision) = self.jobs.get(&job).map_or(("", 0), |job| (job.head().name, job.head().revision));
-        Member { job, name: name.into(), revision, ..Member::default() }
-    }
-
     /// The workers that get a part with `each_worker`, by name. Silent and drained ones count, so that they are on record.
     pub fn workers_for(&self, job: &JobSpec) -> Vec<WorkerId> {
         let newest: BTreeMap<_, _> = self.sessions.values().map(|session| (&session.worker, session)).collect();
@@ -95,7 +90,7 @@ impl Ledger {
         let Some(run) = self.at_gate(id, at) else { return };
         let (Some(fan_out), Some(job)) = (self.fan_out_of(&run), self.job(run.job)) else { return };
         let earlier = self.membership(id).and_then(|place| self.parts_of(place.id, place.step));
-        let part = self.pending(run.job);
+        let part = pending(self, run.job);
         let again = |old: &Arc<Member>| {
             let mut part = Member::clone(old);
             part.reopen(mutation::is(Mutation::ResumesEverything));
@@ -134,4 +129,9 @@ impl Ledger {
         turn.touch(Effect::Waiting(run.job));
         turn.unsettle(group_id, at);
     }
+}
+
+fn pending(ledger: &Ledger, job: JobId) -> Member {
+    let (name, revision) = ledger.jobs.get(&job).map_or(("", 0), |job| (job.head().name, job.head().revision));
+    Member { job, name: name.into(), revision, ..Member::default() }
 }

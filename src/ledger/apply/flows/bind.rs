@@ -25,7 +25,7 @@ impl Ledger {
         let old = self.ties(id);
         let Some(spec) = spec else {
             if old.is_some_and(|old| !old.after.is_empty()) {
-                self.check_flow(id, &[], None)?;
+                check_flow(self, id, &[], None)?;
             }
             return Ok(Cow::Borrowed(definition));
         };
@@ -54,34 +54,9 @@ impl Ledger {
         }
         let parents: Vec<JobId> = spec.after.iter().map(|edge| links[&edge.job]).collect();
         if old.is_none_or(|old| old.fan_out != spec.fan_out || !old.parents().eq(parents.iter().copied())) {
-            self.check_flow(id, &parents, spec.fan_out)?;
+            check_flow(self, id, &parents, spec.fan_out)?;
         }
         Ok(Cow::Owned(Definition { text: definition.text.with_links(&links), ..definition.clone() }))
-    }
-
-    /// Checks the flow that a job would belong to with these parents.
-    fn check_flow(&self, id: JobId, parents: &[JobId], fan_out: Option<FanOut>) -> Result<(), Unfit> {
-        if mutation::is(Mutation::GraphNotChecked) {
-            return Ok(());
-        }
-        let later = reached([id], |job| self.children_of(job));
-        if let Some(parent) = parents.iter().find(|parent| later.contains(parent)) {
-            return Err(Unfit::Cycle(*parent));
-        }
-        let neighbours = parents.iter().copied().filter(|parent| self.has_job(*parent)).chain(self.children_of(id));
-        let others = reached(neighbours, |job| self.children_of(job).chain(self.parents_of(job)).filter(|other| *other != id));
-        let shape = |job: &JobId| self.ties(*job).map_or((*job, 0, None), |ties| (*job, ties.after.len(), ties.fan_out));
-        let all: Vec<(JobId, usize, Option<FanOut>)> = others.iter().map(shape).chain([(id, parents.len(), fan_out)]).collect();
-        let mut roots = all.iter().filter(|(_, edges, _)| *edges == 0).map(|(job, ..)| *job);
-        let edges: usize = all.iter().map(|(_, edges, _)| edges).sum();
-        let shards: usize = all.iter().filter_map(|(.., fan_out)| Some((*fan_out)?.shards? as usize)).sum();
-        match (roots.next(), roots.next()) {
-            (Some(one), Some(other)) => Err(Unfit::TwoRoots(one, other)),
-            _ if others.len() > limits::STEPS_MAX => Err(Unfit::TooManySteps),
-            _ if edges > limits::EDGES_MAX => Err(Unfit::TooManyEdges),
-            _ if shards > limits::FLOW_SHARDS_MAX => Err(Unfit::TooManyShards),
-            _ => Ok(()),
-        }
     }
 
     /// Gives each dependant of a renamed job a revision with the new name.
@@ -99,5 +74,30 @@ impl Ledger {
             let head = Head { revision: head.revision + 1, updated_at: write.at.max(head.updated_at), effective_from, ..head };
             self.enter(turn, &head, &text.with_links(&links), &write.author);
         }
+    }
+}
+
+/// Checks the flow that a job would belong to with these parents.
+fn check_flow(ledger: &Ledger, id: JobId, parents: &[JobId], fan_out: Option<FanOut>) -> Result<(), Unfit> {
+    if mutation::is(Mutation::GraphNotChecked) {
+        return Ok(());
+    }
+    let later = reached([id], |job| ledger.children_of(job));
+    if let Some(parent) = parents.iter().find(|parent| later.contains(parent)) {
+        return Err(Unfit::Cycle(*parent));
+    }
+    let neighbours = parents.iter().copied().filter(|parent| ledger.has_job(*parent)).chain(ledger.children_of(id));
+    let others = reached(neighbours, |job| ledger.children_of(job).chain(ledger.parents_of(job)).filter(|other| *other != id));
+    let shape = |job: &JobId| ledger.ties(*job).map_or((*job, 0, None), |ties| (*job, ties.after.len(), ties.fan_out));
+    let all: Vec<(JobId, usize, Option<FanOut>)> = others.iter().map(shape).chain([(id, parents.len(), fan_out)]).collect();
+    let mut roots = all.iter().filter(|(_, edges, _)| *edges == 0).map(|(job, ..)| *job);
+    let edges: usize = all.iter().map(|(_, edges, _)| edges).sum();
+    let shards: usize = all.iter().filter_map(|(.., fan_out)| Some((*fan_out)?.shards? as usize)).sum();
+    match (roots.next(), roots.next()) {
+        (Some(one), Some(other)) => Err(Unfit::TwoRoots(one, other)),
+        _ if others.len() > limits::STEPS_MAX => Err(Unfit::TooManySteps),
+        _ if edges > limits::EDGES_MAX => Err(Unfit::TooManyEdges),
+        _ if shards > limits::FLOW_SHARDS_MAX => Err(Unfit::TooManyShards),
+        _ => Ok(()),
     }
 }

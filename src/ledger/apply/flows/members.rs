@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
-use crate::groups::{End, Group, GroupId, Round, RoundKind};
+use crate::groups::{End, FlowState, Group, GroupId, Round, RoundKind};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -12,7 +12,7 @@ use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger, U
 impl Ledger {
     /// The place of a run that is open or not recorded yet.
     pub fn membership(&self, run: RunId) -> Option<&Membership> {
-        self.flows.seats.get(&run).map(|seat| &seat.membership)
+        self.flows.membership(run)
     }
 
     pub fn is_part(&self, run: RunId) -> bool {
@@ -26,17 +26,7 @@ impl Ledger {
 
     /// Whether a group has released this run, or the first of its attempts.
     pub fn is_released(&self, run: RunId) -> bool {
-        self.ticket(run) > 0
-    }
-
-    /// The repeat or mark that a run or a flow belongs to.
-    pub(crate) fn repeat_of(&self, id: RunId) -> Option<&Arc<Round>> {
-        let round = self.flows.rounds.get(&self.membership(id).map_or(id, |place| place.id))?;
-        matches!(round.kind, RoundKind::Repeat | RoundKind::MarkDone { .. }).then_some(round)
-    }
-
-    pub(super) fn ticket(&self, run: RunId) -> u64 {
-        self.flows.seats.get(&run).map_or(0, |seat| seat.ticket)
+        self.flows.ticket(run) > 0
     }
 
     /// The flow with this id, or with this run. Of recorded runs, it finds only the newest attempts, and reads all groups for that.
@@ -48,7 +38,7 @@ impl Ledger {
 
     /// The steps of a flow that is open, or can be resumed.
     pub fn group(&self, flow: RunId) -> Option<&Arc<Group>> {
-        self.flows.groups.get(&GroupId::of_flow(flow))
+        self.flows.flow(flow)
     }
 
     pub fn parts_of(&self, flow: RunId, step: u32) -> Option<&Arc<Group>> {
@@ -69,12 +59,12 @@ impl Ledger {
     /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.
     pub(crate) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
-        self.free_locks(run);
+        self.flows.free_locks(run);
         self.flows.waited_since.remove(&run.id);
         let is_live = || {
             run.trigger != Trigger::Backfill
                 && self.backfill_of(run.id).is_none()
-                && !self.repeat_of(run.id).is_some_and(|round| round.is_overtaken)
+                && !self.flows.repeat_of(run.id).is_some_and(|round| round.is_overtaken)
         };
         if state == RunState::Succeeded && self.is_needed(run.job) && is_live() && !self.is_part(run.id) && !self.is_stray_part(run) {
             self.note_success(turn, run.job, finished_at);
@@ -91,7 +81,7 @@ impl Ledger {
                     return self.forget_flow(id.flow);
                 }
                 // Its parts have rows, so the flow stays on record.
-                self.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
+                self.flows.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
             }
         }
         let judges = self.level() >= OCCURRENCES;
@@ -109,18 +99,6 @@ impl Ledger {
             None => member.end = member.last.replace(end).filter(|_| stays_failed).or(Some(end)),
         }
         turn.unsettle(id, finished_at);
-    }
-
-    pub(crate) fn note_retry(&mut self, previous: RunId, next: RunId) {
-        let Some(seat) = self.flows.seats.get(&previous).cloned() else { return };
-        if let Some(member) = self.flows.member_mut(seat.place()).filter(|_| !mutation::is(Mutation::ReleasesBeforeRetry)) {
-            (member.run, member.end) = (Some(next), None);
-        }
-        self.flows.seats.insert(next, seat);
-    }
-
-    pub(crate) fn attempts_before(&self, run: RunId) -> u32 {
-        self.flows.seats.get(&run).map_or(0, |seat| seat.attempts_before)
     }
 
     /// Whether a run is a member of a group of a lost ledger (PROTOCOL C7). A retry would lack its values and its shard.
@@ -145,10 +123,34 @@ impl Ledger {
         let had_steps = self.children_of(run.job).filter_map(|step| self.jobs.get(&step)).any(|step| step.head().created_at < started_at);
         had_steps && !self.is_step(run.job) && self.work.adopted.contains_key(&run.id) || self.is_stray_part(run)
     }
+}
+
+impl FlowState {
+    /// The repeat or mark that a run or a flow belongs to.
+    pub(crate) fn repeat_of(&self, id: RunId) -> Option<&Arc<Round>> {
+        let round = self.rounds.get(&self.membership(id).map_or(id, |place| place.id))?;
+        matches!(round.kind, RoundKind::Repeat | RoundKind::MarkDone { .. }).then_some(round)
+    }
+
+    pub(super) fn ticket(&self, run: RunId) -> u64 {
+        self.seats.get(&run).map_or(0, |seat| seat.ticket)
+    }
+
+    pub(crate) fn note_retry(&mut self, previous: RunId, next: RunId) {
+        let Some(seat) = self.seats.get(&previous).cloned() else { return };
+        if let Some(member) = self.member_mut(seat.place()).filter(|_| !mutation::is(Mutation::ReleasesBeforeRetry)) {
+            (member.run, member.end) = (Some(next), None);
+        }
+        self.seats.insert(next, seat);
+    }
+
+    pub(crate) fn attempts_before(&self, run: RunId) -> u32 {
+        self.seats.get(&run).map_or(0, |seat| seat.attempts_before)
+    }
 
     /// Lets an open group start nothing more. A cancellation also stops the members that are running.
     pub(crate) fn stop_group(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId, stop: (RunState, Reason)) {
-        if let Some(group) = self.flows.group_mut(id).filter(|group| group.ended_at.is_none()) {
+        if let Some(group) = self.group_mut(id).filter(|group| group.ended_at.is_none()) {
             group.stop = group.stop.filter(|old| old.0 == RunState::Cancelled || stop.0 != RunState::Cancelled).or(Some(stop));
             turn.unsettle(id, at);
         }

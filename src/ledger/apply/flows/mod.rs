@@ -35,7 +35,11 @@ impl Ledger {
             FlowCommand::Values(runs) => turn.values.extend(runs.into_iter().map(|(run, epoch, values)| ((run, epoch), values))),
             FlowCommand::Resume { at, request, flow, from } => {
                 let action = RepairAction::Resume { from };
-                return self.repair(turn, Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() });
+                return super::occurrences::repair(
+                    self,
+                    turn,
+                    Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() },
+                );
             }
             FlowCommand::Succeeded { job, at } => self.note_success(turn, job, at),
             FlowCommand::Spread { at, runs } => runs.into_iter().for_each(|(run, window)| self.spread(turn, at, run, window)),
@@ -47,11 +51,11 @@ impl Ledger {
     /// Builds the indexes after a snapshot was read.
     pub(crate) fn index_flows(&mut self) {
         self.jobs.clone().values().for_each(|job| self.index_ties(job.head().id, Some(job)));
-        self.open.clone().values().for_each(|run| self.index_locks(run));
+        self.open.clone().values().for_each(|run| self.flows.index_locks(run));
         for (id, group) in &self.flows.groups.clone() {
             match group.ended_at {
                 None => drop(self.flows.open.insert((group.job(), *id))),
-                Some(at) if id.step.is_none() => self.keep_flow(at, id.flow),
+                Some(at) if id.step.is_none() => self.flows.keep_flow(at, id.flow),
                 Some(_) => {}
             }
         }

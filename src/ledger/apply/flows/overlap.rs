@@ -24,7 +24,7 @@ impl Ledger {
     /// Asks those to end.
     pub(crate) fn replace_open(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
         for flow in self.flows_of(job).map(|(flow, _)| flow).collect::<Vec<_>>() {
-            self.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
+            self.flows.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
         }
         for run in self.whole_runs_of(job).map(|run| run.id).collect::<Vec<_>>() {
             self.cancel_run(turn, at, run, Reason::Replaced);
@@ -59,7 +59,7 @@ impl Ledger {
                 self.fan_outs_of(run.job).next().is_some() && self.ties(run.job).is_none_or(|ties| ties.fan_out.is_none()) && is_strict();
             return if is_beside { self.open_runs_of(run.job).filter(|other| self.is_spread(other.id)).collect() } else { Vec::new() };
         };
-        let turn_of = |id: RunId| (self.backfill_of(id).is_some(), self.ticket(id));
+        let turn_of = |id: RunId| (self.backfill_of(id).is_some(), self.flows.ticket(id));
         let has_begun = |other: &OpenRun| other.assigned.is_some() || self.level() >= CALENDARS && self.is_spread(other.id);
         let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (has_begun(other) || turn_of(other.id) < turn_of(run.id));
         let Some(shard) = seat.membership.part else { return self.whole_runs_of(run.job).filter(is_ahead).collect() };

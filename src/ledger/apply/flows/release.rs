@@ -2,89 +2,97 @@
 
 use std::sync::Arc;
 
+use crate::apply::occurrences::Ends;
 use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::groups::{Broken, Group, GroupId, Member, RoundKind, Seat, derived_id};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger};
+
+use super::result::GroupTurn;
 
 impl Ledger {
     /// Lets all groups go on that the last command has changed.
     pub(crate) fn settle(&mut self, turn: &mut Turn) {
-        self.judge_ends(turn);
+        Ends(self).judge(turn);
         while let Some((id, at)) = turn.unsettled.pop_last() {
-            let settled = self.settle_group(turn, at, id);
+            let settled = GroupTurn { ledger: self, turn, at, id }.go_on();
             self.check(at, settled);
-            self.judge_ends(turn);
+            Ends(self).judge(turn);
         }
-        self.forget_order(turn);
+        Ends(self).forget_order(turn);
         while let Some((id, at)) = turn.backfills.pop_last() {
             self.settle_backfill(turn, at, id);
         }
     }
+}
 
-    fn settle_group(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId) -> Result<(), Broken> {
-        let Some(group) = self.flows.group_mut(id).filter(|group| group.ended_at.is_none()) else { return Ok(()) };
+impl GroupTurn<'_, '_> {
+    fn go_on(&mut self) -> Result<(), Broken> {
+        let Some(group) = self.ledger.flows.group_mut(self.id).filter(|group| group.ended_at.is_none()) else { return Ok(()) };
         group.halt_if_failing();
         let open = group.open_runs();
         let mut room = group.room(open.len());
 
         // A cancellation stops running members. Any other stop takes back only those that have not started.
         match group.stop {
-            Some((RunState::Cancelled, reason)) => open.into_iter().for_each(|run| drop(self.cancel_run(turn, at, run, reason))),
-            Some((_, reason)) => open.into_iter().for_each(|run| self.recall(turn, at, run, reason)),
+            Some((RunState::Cancelled, reason)) => {
+                open.into_iter().for_each(|run| drop(self.ledger.cancel_run(self.turn, self.at, run, reason)))
+            }
+            Some((_, reason)) => open.into_iter().for_each(|run| self.ledger.recall(self.turn, self.at, run, reason)),
             None => {}
         }
 
         // Steps come after their parents, so one pass also finds those that a skip in this pass sets free.
         let mut over = Vec::new();
         while room > 0
-            && let Some(number) = self.flows.group(id)?.next_ready(&mut over)
+            && let Some(number) = self.ledger.flows.group(self.id)?.next_ready(&mut over)
         {
-            let run = self.release(turn, at, id, number)?;
-            room -= usize::from(self.open.contains_key(&run));
+            let run = self.release(number)?;
+            room -= usize::from(self.ledger.open.contains_key(&run));
         }
-        if self.flows.group(id)?.has_all_ended() { self.conclude(turn, at, id) } else { Ok(()) }
+        if self.ledger.flows.group(self.id)?.has_all_ended() { self.conclude() } else { Ok(()) }
     }
 
     /// Opens the run of a member, and ends it at once if it must not start.
-    fn release(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId, number: usize) -> Result<RunId, Broken> {
-        let (run, membership) = self.next_run(at, id, number)?;
-        let group = self.flows.group(id)?;
-        let objection = self.mark(at, id, number).or(self.objection(at, group, group.member(number)?, &run));
-
+    fn release(&mut self, number: usize) -> Result<RunId, Broken> {
+        let (run, membership) = self.next_run(number)?;
+        let group = self.ledger.flows.group(self.id)?;
+        let objection = self.mark(number).or(self.objection(group, group.member(number)?, &run));
         // Later steps get their parameters at the gate.
-        if let Some(given) = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0) {
-            self.parameters.insert(run.id, given);
-        }
-        self.flows.last_ticket = self.flows.last_ticket.saturating_add(1);
-        let seat = Seat { membership, ticket: self.flows.last_ticket, attempts_before: run.attempt - 1 };
-        self.flows.seats.insert(run.id, Arc::new(seat));
-        self.flows.member_mut((id, number)).into_iter().for_each(|member| member.run = Some(run.id));
-        self.inherit_backfill(id.flow, run.id, run.scheduled_at);
+        let given = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0);
+
+        let GroupTurn { ref mut ledger, ref mut turn, at, id } = *self;
+        ledger.parameters.extend(given.map(|given| (run.id, given)));
+        ledger.flows.last_ticket = ledger.flows.last_ticket.saturating_add(1);
+        let seat = Seat { membership, ticket: ledger.flows.last_ticket, attempts_before: run.attempt - 1 };
+        ledger.flows.seats.insert(run.id, Arc::new(seat));
+        ledger.flows.member_mut((id, number)).into_iter().for_each(|member| member.run = Some(run.id));
+        ledger.inherit_backfill(id.flow, run.id, run.scheduled_at);
         turn.touch(Effect::Decided(run.id, at));
-        self.open(turn, run.clone(), None);
+        ledger.open(turn, run.clone(), None);
 
         let skip = |reason| Outcome::unstarted(RunState::Skipped, Some(reason), at);
-        if let Some(outcome) = objection.or_else(|| self.meet_overlap(turn, at, &run).map(skip)) {
-            self.end(turn, &run, &outcome);
-            self.tell_end(run.id);
+        if let Some(outcome) = objection.or_else(|| ledger.meet_overlap(turn, at, &run).map(skip)) {
+            ledger.end(turn, &run, &outcome);
+            ledger.tell_end(run.id);
         }
         Ok(run.id)
     }
 
     /// The run of a member for this round, and its place.
-    fn next_run(&self, at: UnixMs, id: GroupId, number: usize) -> Result<(OpenRun, Membership), Broken> {
-        let flow = self.flows.group(GroupId::of_flow(id.flow))?;
-        let group = self.flows.group(id)?;
+    fn next_run(&self, number: usize) -> Result<(OpenRun, Membership), Broken> {
+        let GroupTurn { ref ledger, at, id, .. } = *self;
+        let flow = ledger.flows.group(GroupId::of_flow(id.flow))?;
+        let group = ledger.flows.group(id)?;
         let member = group.member(number)?;
         let step = id.step.unwrap_or(number as u32);
         let part = id.step.map(|_| number as u32);
         // The run of the fan-out that a part belongs to.
-        let whole = flow.member(step as usize)?.run.filter(|_| part.is_some()).and_then(|run| self.open.get(&run));
+        let whole = flow.member(step as usize)?.run.filter(|_| part.is_some()).and_then(|run| ledger.open.get(&run));
 
-        let trigger = match self.flows.rounds.get(&id.flow).map(|round| &round.kind) {
+        let trigger = match ledger.flows.rounds.get(&id.flow).map(|round| &round.kind) {
             _ if part.is_some() => Trigger::FanOut,
             Some(RoundKind::MarkDone { step: marked, .. }) if *marked == step => Trigger::MarkDone,
             Some(RoundKind::Repeat) => Trigger::Repeat,
@@ -92,11 +100,11 @@ impl Ledger {
             _ => Trigger::After,
         };
         let mut name = format!("{step} {} {}", part.map_or(-1, i64::from), group.resumes);
-        name.extend(self.flows.rounds.get(&id.flow).and_then(|round| round.recalled_by).map(|request| format!(" {request}")));
+        name.extend(ledger.flows.rounds.get(&id.flow).and_then(|round| round.recalled_by).map(|request| format!(" {request}")));
         let run = OpenRun {
             is_by_hand: whole.map_or(step == 0, |whole| whole.is_by_hand),
             // `at` may come from a bad clock. The leader sets the true start when it admits the run.
-            start_at: whole.map_or(self.due_by(member.job, group.scheduled_at), |whole| whole.start_at),
+            start_at: whole.map_or(ledger.due_by(member.job, group.scheduled_at), |whole| whole.start_at),
             retry_of: member.last.map(|last| last.run),
             attempt: member.last.map_or(1, |last| last.attempt.saturating_add(1)),
             ..Ledger::first_attempt(derived_id(group.scheduled_at, id.flow, &name), member.job, trigger, group.scheduled_at)
@@ -116,30 +124,31 @@ impl Ledger {
     }
 
     /// The end of a step that somebody marks as done.
-    fn mark(&self, at: UnixMs, id: GroupId, number: usize) -> Option<Outcome> {
-        let RoundKind::MarkDone { step, note } = &self.flows.rounds.get(&id.flow)?.kind else { return None };
-        let is_marked = id.step.is_none() && *step as usize == number;
-        is_marked.then(|| Outcome { error: Some(note.clone()), ..Outcome::unstarted(RunState::Succeeded, None, at) })
+    fn mark(&self, number: usize) -> Option<Outcome> {
+        let RoundKind::MarkDone { step, note } = &self.ledger.flows.rounds.get(&self.id.flow)?.kind else { return None };
+        let is_marked = self.id.step.is_none() && *step as usize == number;
+        is_marked.then(|| Outcome { error: Some(note.clone()), ..Outcome::unstarted(RunState::Succeeded, None, self.at) })
     }
 
     /// The end of a member that must not start. The first rule that applies gives the reason.
-    fn objection(&self, at: UnixMs, group: &Group, member: &Member, run: &OpenRun) -> Option<Outcome> {
+    fn objection(&self, group: &Group, member: &Member, run: &OpenRun) -> Option<Outcome> {
+        let GroupTurn { ref ledger, at, .. } = *self;
         let skip = |reason, error| Some(Outcome { error, ..Outcome::unstarted(RunState::Skipped, Some(reason), at) });
         if let Some((state, reason)) = group.stop.filter(|(_, reason)| *reason != Reason::Upstream) {
             return Some(Outcome::unstarted(state, Some(reason), at));
         }
         if let Some((parent, end)) = group.broken_edge(member) {
-            let name = self.jobs.get(&parent.job).map_or(&*parent.name, |job| job.head().name);
+            let name = ledger.jobs.get(&parent.job).map_or(&*parent.name, |job| job.head().name);
             return skip(Reason::Upstream, Some(format!("`{name}` {}", end.in_the_past())));
         }
         if group.stop.is_some() {
             return skip(Reason::Upstream, Some("the root of its flow was skipped".into()));
         }
-        let Some(job) = self.jobs.get(&member.job) else { return skip(Reason::Deleted, None) };
+        let Some(job) = ledger.jobs.get(&member.job) else { return skip(Reason::Deleted, None) };
         if let Some(parent) = &member.missing_parent {
             return skip(Reason::Deleted, Some(format!("its parent `{parent}`, or a step before that, was deleted")));
         }
-        if !run.is_by_hand && self.is_paused(job, at.max(run.start_at)) && !mutation::is(Mutation::RunsPausedStep) {
+        if !run.is_by_hand && ledger.is_paused(job, at.max(run.start_at)) && !mutation::is(Mutation::RunsPausedStep) {
             return skip(Reason::Paused, None);
         }
         None

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::groups::Group;
+use crate::groups::{FlowState, Group};
 use crate::state::Ledger;
 use chrono_flow_model::runs::flow::flow_result;
 use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
@@ -24,16 +24,10 @@ impl Ledger {
         Some(run)
     }
 
-    /// The id of the flow, the number of the step, and all steps, if the run is one of several steps of an open flow.
-    pub(crate) fn open_flow_of(&self, run: RunId) -> Option<(RunId, usize, Arc<Group>)> {
-        let place = self.membership(run).filter(|place| place.steps > 1)?;
-        Some((place.id, place.step as usize, self.group(place.id).filter(|flow| flow.ended_at.is_none())?.clone()))
-    }
-
     /// Whether the success of a run may turn a check green. A step leaves the checks of its root to the end of the flow, and says nothing
     /// after a failed ancestor.
     pub(crate) fn may_ping(&self, run: RunId, target: &str) -> bool {
-        let Some((_, step, flow)) = self.open_flow_of(run).filter(|(_, step, _)| *step > 0) else { return true };
+        let Some((_, step, flow)) = self.flows.open_flow_of(run).filter(|(_, step, _)| *step > 0) else { return true };
         let mut is_tainted: Vec<bool> = Vec::new();
         for member in flow.members.iter().take(step + 1) {
             let has_failed = flow_result(member.end.map(|end| (end.state, end.reason))) != RunState::Succeeded;
@@ -61,5 +55,13 @@ impl Ledger {
             finished_at,
             ..Run::blank(end.run, root.job, trigger, flow.scheduled_at, state)
         })
+    }
+}
+
+impl FlowState {
+    /// The id of the flow, the number of the step, and all steps, if the run is one of several steps of an open flow.
+    pub(crate) fn open_flow_of(&self, run: RunId) -> Option<(RunId, usize, Arc<Group>)> {
+        let place = self.membership(run).filter(|place| place.steps > 1)?;
+        Some((place.id, place.step as usize, self.flow(place.id).filter(|flow| flow.ended_at.is_none())?.clone()))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::parameters::OF_EVENT;
 use crate::apply::turn::Turn;
-use crate::groups::{Group, GroupId, Member};
+use crate::groups::{FlowState, Group, GroupId, Member};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
 use chrono_flow_model::level::OCCURRENCES;
@@ -25,7 +25,7 @@ impl Ledger {
         if let Some(due) = self.open.get(&run).and_then(|run| self.covered_up_to(self.coverage_source(run)?)) {
             given.get_or_insert_default().insert(LAST_SUCCESS_VARIABLE.into(), due.to_string());
         }
-        if let Some(day) = self.open.get(&run).and_then(|run| self.day_variables(run)) {
+        if let Some(day) = self.open.get(&run).and_then(|run| self.days().variables(run)) {
             given.get_or_insert_default().extend(day);
         }
         let Some(place) = self.membership(run) else { return given };
@@ -43,30 +43,16 @@ impl Ledger {
         let step = self.flows.seats.get(&run).map(|seat| seat.place()).filter(|(id, _)| id.step.is_none() && self.level() >= OCCURRENCES);
         step.and_then(|place| self.flows.member_mut(place)).into_iter().for_each(|step| step.values.clear());
         if let Some(place) = self.membership(run).filter(|_| outcome.state == RunState::Succeeded)
-            && !self.merge_values(place.id, place.step, values)
+            && !self.flows.merge_values(place.id, place.step, values)
         {
             outcome.state = RunState::Failed;
             outcome.error = Some(format!("the values of all parts have more than {} KiB", limits::FAN_OUT_VALUES_BYTES_MAX / 1024));
         }
     }
 
-    /// Adds values to those of the other parts of a step. False if they are too large together.
-    pub(super) fn merge_values(&mut self, flow: RunId, step: u32, values: Values) -> bool {
-        let has_readers = self.group(flow).is_some_and(|flow| flow.members.len() > 1);
-        let Some(step) = self.flows.member_mut((GroupId::of_flow(flow), step as usize)).filter(|_| has_readers) else { return true };
-        let added = values.iter().filter(|(name, _)| !step.values.contains_key(*name)).map(|(name, value)| name.len() + value.len());
-        if step.values_bytes() + added.sum::<usize>() > limits::FAN_OUT_VALUES_BYTES_MAX {
-            return false;
-        }
-        for (name, value) in values {
-            step.values.entry(name).and_modify(|known| drop(known.take_if(|known| *known != value))).or_insert(Some(value));
-        }
-        true
-    }
-
     /// Fills the parameters that the current revision of a step declares. If ancestors disagree, fails the run and returns false.
     pub(super) fn hand_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> bool {
-        match self.values_for(run) {
+        match values_for(self, run) {
             None => {}
             Some(Ok(values)) if values.is_empty() => drop(self.parameters.remove(&run.id)),
             Some(Ok(values)) => drop(self.parameters.insert(run.id, Arc::new(values))),
@@ -78,40 +64,33 @@ impl Ledger {
         }
         true
     }
+}
 
-    /// Whether some parts of a step have succeeded with values that an earlier step has since replaced.
-    pub(crate) fn has_outdated_parts(&self, id: RunId, flow: &Group, step: u32) -> bool {
-        let parts = self.parts_of(id, step).filter(|parts| parts.members.iter().any(|part| part.has_succeeded()));
-        let mut given = parts.into_iter().flat_map(|parts| parts.parameters.as_deref()).flatten();
-        given.any(|(name, old)| nearest_writers(flow, step as usize, name).iter().any(|writer| writer.values[name].as_ref() != Some(old)))
+/// None for a run without ancestors.
+fn values_for(ledger: &Ledger, run: &OpenRun) -> Option<Result<Values, String>> {
+    let place = ledger.membership(run.id).filter(|place| place.step > 0)?;
+    let (flow, mut declared) = (ledger.group(place.id)?, ledger.jobs.get(&run.job)?.parameters());
+    if mutation::is(Mutation::PassesAllValues) {
+        declared.extend(flow.members.iter().flat_map(|member| member.values.keys()).map(|name| (name.clone(), None)));
     }
-
-    /// None for a run without ancestors.
-    fn values_for(&self, run: &OpenRun) -> Option<Result<Values, String>> {
-        let place = self.membership(run.id).filter(|place| place.step > 0)?;
-        let (flow, mut declared) = (self.group(place.id)?, self.jobs.get(&run.job)?.parameters());
-        if mutation::is(Mutation::PassesAllValues) {
-            declared.extend(flow.members.iter().flat_map(|member| member.values.keys()).map(|name| (name.clone(), None)));
-        }
-        if place.part.is_some() {
-            let of_whole = self.parameters(run.id).into_iter().flat_map(|given| Values::clone(given));
-            return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
-        }
-        let earlier = self.flows.rounds.get(&place.id).and_then(|round| round.parameters.get(&place.step));
-        let given = |name: &str| earlier.into_iter().chain(flow.parameters.as_deref()).find_map(|given| given.get(name)).cloned();
-        let value = |name: String| {
-            let writers = nearest_writers(flow, place.step as usize, &name);
-            let Some(first) = writers.first() else { return Some(Ok((name.clone(), given(&name)?))) };
-            let named = |member: &Member| self.name_for(run.job, &member.name);
-            let split = writers.iter().find(|writer| writer.values[&name].is_none());
-            Some(match (split, writers.iter().find(|other| other.values[&name] != first.values[&name])) {
-                (Some(split), _) => Err(format!("the parts of {} wrote different values for `{name}`", named(split))),
-                (_, Some(other)) => Err(format!("{} and {} wrote different values for `{name}`", named(other), named(first))),
-                _ => Ok((name.clone(), first.values[&name].clone()?)),
-            })
-        };
-        Some(declared.into_keys().filter_map(value).collect())
+    if place.part.is_some() {
+        let of_whole = ledger.parameters(run.id).into_iter().flat_map(|given| Values::clone(given));
+        return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
     }
+    let earlier = ledger.flows.rounds.get(&place.id).and_then(|round| round.parameters.get(&place.step));
+    let given = |name: &str| earlier.into_iter().chain(flow.parameters.as_deref()).find_map(|given| given.get(name)).cloned();
+    let value = |name: String| {
+        let writers = nearest_writers(flow, place.step as usize, &name);
+        let Some(first) = writers.first() else { return Some(Ok((name.clone(), given(&name)?))) };
+        let named = |member: &Member| ledger.name_for(run.job, &member.name);
+        let split = writers.iter().find(|writer| writer.values[&name].is_none());
+        Some(match (split, writers.iter().find(|other| other.values[&name] != first.values[&name])) {
+            (Some(split), _) => Err(format!("the parts of {} wrote different values for `{name}`", named(split))),
+            (_, Some(other)) => Err(format!("{} and {} wrote different values for `{name}`", named(other), named(first))),
+            _ => Ok((name.clone(), first.values[&name].clone()?)),
+        })
+    };
+    Some(declared.into_keys().filter_map(value).collect())
 }
 
 /// The ancestors of a step that wrote this name, except those that are ancestors of another such one.
@@ -146,4 +125,27 @@ fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Memb
         }
     }
     writers
+}
+
+impl FlowState {
+    /// Adds values to those of the other parts of a step. False if they are too large together.
+    pub(super) fn merge_values(&mut self, flow: RunId, step: u32, values: Values) -> bool {
+        let has_readers = self.flow(flow).is_some_and(|flow| flow.members.len() > 1);
+        let Some(step) = self.member_mut((GroupId::of_flow(flow), step as usize)).filter(|_| has_readers) else { return true };
+        let added = values.iter().filter(|(name, _)| !step.values.contains_key(*name)).map(|(name, value)| name.len() + value.len());
+        if step.values_bytes() + added.sum::<usize>() > limits::FAN_OUT_VALUES_BYTES_MAX {
+            return false;
+        }
+        for (name, value) in values {
+            step.values.entry(name).and_modify(|known| drop(known.take_if(|known| *known != value))).or_insert(Some(value));
+        }
+        true
+    }
+
+    /// Whether some parts of a step have succeeded with values that an earlier step has since replaced.
+    pub(crate) fn has_outdated_parts(&self, id: RunId, flow: &Group, step: u32) -> bool {
+        let parts = self.groups.get(&GroupId::of_parts(id, step)).filter(|parts| parts.members.iter().any(|part| part.has_succeeded()));
+        let mut given = parts.into_iter().flat_map(|parts| parts.parameters.as_deref()).flatten();
+        given.any(|(name, old)| nearest_writers(flow, step as usize, name).iter().any(|writer| writer.values[name].as_ref() != Some(old)))
+    }
 }

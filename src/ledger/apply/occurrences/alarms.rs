@@ -7,8 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::apply::notifications::ALL;
-use crate::messages::About;
+use crate::messages::{ALL, About};
 use crate::occurrences::{Alarm, Remark, Report, is_slow};
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::{lies_in, split};
@@ -23,11 +22,11 @@ use super::work::{Origin, Work};
 /// Healthchecks only logs a notice, and takes five pings a minute. So it gets none while this many messages wait.
 const PINGS_MAX: u32 = 3;
 
-pub(super) struct Alarms<'a>(pub &'a mut Ledger);
+pub(crate) struct Alarms<'a>(pub &'a mut Ledger);
 
 impl Alarms<'_> {
     /// Reports work that is not done, by the rule of its job.
-    pub fn raise(&mut self, work: &Work, event: Event) {
+    pub(super) fn raise(&mut self, work: &Work, event: Event) {
         let Some(mut rule) = self.0.rule_for(work.job()) else { return self.forget(work.job()) };
         if event == Event::Failure && self.0.health().failures(work.job()) < rule.after_failures {
             return;
@@ -38,7 +37,7 @@ impl Alarms<'_> {
     }
 
     /// Reports work that has failed after a later success. It opens no alarm.
-    pub fn tell_once(&mut self, work: &Work, event: Event) {
+    pub(super) fn tell_once(&mut self, work: &Work, event: Event) {
         let rule_of = |job: JobId, event: Event| {
             let is_enough = |rule: &Rule| event != Event::Failure || rule.after_failures == 1 || work.origin != Origin::Live;
             self.0.rule_for(job).filter(|rule| rule.on.contains(&event) && is_enough(rule))
@@ -89,7 +88,7 @@ impl Alarms<'_> {
     }
 
     /// Sends a problem to those targets of the rule that have not heard it.
-    pub fn open(&mut self, at: UnixMs, event: Event, mut rule: Rule, report: Report) {
+    pub(super) fn open(&mut self, at: UnixMs, event: Event, mut rule: Rule, report: Report) {
         let job = report.run.job_id;
         if !rule.on.contains(&event) || rule.to.is_empty() {
             return;
@@ -105,7 +104,7 @@ impl Alarms<'_> {
     }
 
     /// Handles a success of a job that has no undone work since. `ended` is the trouble that it has ended.
-    pub fn succeed(&mut self, work: &Work, ended: Option<&JobHealth>, failures: u32) {
+    pub(super) fn succeed(&mut self, work: &Work, ended: Option<&JobHealth>, failures: u32) {
         let has_alarm = self.0.notifications.troubles.contains_key(&work.job());
         // The leader finds slow runs while they are open. These can be over before it looks.
         let may_be_slow = work.run.trigger == Trigger::CatchUp || work.place.is_some();
@@ -161,7 +160,7 @@ impl Alarms<'_> {
         }
     }
 
-    pub fn send(&mut self, at: UnixMs, event: Event, rule: &Rule, report: &Report, failures: u32) {
+    pub(super) fn send(&mut self, at: UnixMs, event: Event, rule: &Rule, report: &Report, failures: u32) {
         for target in &rule.to {
             if let Some(number) = self.0.tell_target(target, at, event, rule.folder.as_deref(), (report.run.clone(), failures)) {
                 self.attach(number, report);
@@ -206,46 +205,48 @@ impl Alarms<'_> {
             self.0.work.alarms.remove(&job);
         }
     }
-}
 
-impl Ledger {
     /// Sends each target one message about the failures of a backfill that has ended. That of the root goes first.
-    pub(crate) fn report_backfill(&mut self, at: UnixMs, backfill: &Backfill) {
-        let kept = self.work.of_backfills.range((backfill.id, JobId(i64::MIN))..=(backfill.id, JobId(i64::MAX)));
+    pub fn report_backfill(&mut self, at: UnixMs, backfill: &Backfill) {
+        let kept = self.0.work.of_backfills.range((backfill.id, JobId(i64::MIN))..=(backfill.id, JobId(i64::MAX)));
         let mut reports: Vec<Arc<Report>> = kept.map(|(_, report)| report.clone()).collect();
         reports.sort_by_key(|report| report.run.job_id != backfill.job_id);
         let mut heard = BTreeSet::new();
         for report in reports {
-            self.work.of_backfills.remove(&(backfill.id, report.run.job_id));
+            self.0.work.of_backfills.remove(&(backfill.id, report.run.job_id));
             let event = if report.detail.verdict.concern() == Concern::Missed { Event::Missed } else { Event::Failure };
-            let Some(mut rule) = self.rule_for(report.run.job_id) else { continue };
+            let Some(mut rule) = self.0.rule_for(report.run.job_id) else { continue };
             // Later times of the backfill may have ended in the other way.
             if let Some(event) = [event, Event::Failure].into_iter().find(|event| rule.on.contains(event)) {
                 rule.to.retain(|target| heard.insert(target.clone()));
-                Alarms(self).notice(at, event, &rule, &report);
+                self.notice(at, event, &rule, &report);
             }
         }
     }
 
     /// A job is being paused or deleted. Its later steps outside `folder` get no more runs, and their owners have not asked for that.
-    pub(crate) fn tell_cut_off(&mut self, at: UnixMs, job: JobId, folder: Option<&str>) {
-        let Some(own) = self.jobs.get(&job).filter(|_| self.level() >= OCCURRENCES && self.children_of(job).next().is_some()).cloned()
+    pub fn tell_cut_off(&mut self, at: UnixMs, job: JobId, folder: Option<&str>) {
+        let Some(own) =
+            self.0.jobs.get(&job).filter(|_| self.0.level() >= OCCURRENCES && self.0.children_of(job).next().is_some()).cloned()
         else {
             return;
         };
         let folder = folder.unwrap_or(split(own.head().name).0);
         let verdict = Verdict::new(OccurrenceResult::Missed, Cause::Upstream);
-        for step in self.later_steps(job) {
+        for step in self.0.later_steps(job) {
             let is_foreign = |name: &str| split(name).0 != folder && (folder.is_empty() || !lies_in(name, folder));
-            if !self.jobs.get(&step).is_some_and(|it| is_foreign(it.head().name) && !self.is_paused(it, at)) {
+            if !self.0.jobs.get(&step).is_some_and(|it| is_foreign(it.head().name) && !self.0.is_paused(it, at)) {
                 continue;
             }
-            let work = Work::of(Arc::new(self.skipped_row(step, at, Reason::Upstream, at)), verdict, at);
+            let work = Work::of(Arc::new(self.0.skipped_row(step, at, Reason::Upstream, at)), verdict, at);
             // It stands for no due time. Only a later success ends it.
-            self.work.health.fail(step, Undone { times: Times { count: 0, ..work.times() }, verdict, run: work.run.id, is_partial: false });
-            if let Some(rule) = self.rule_for(step) {
-                let report = work.report(self).with(Remark::CutOff);
-                Alarms(self).open(at, Event::Missed, rule, report);
+            self.0
+                .work
+                .health
+                .fail(step, Undone { times: Times { count: 0, ..work.times() }, verdict, run: work.run.id, is_partial: false });
+            if let Some(rule) = self.0.rule_for(step) {
+                let report = work.report(self.0).with(Remark::CutOff);
+                self.open(at, Event::Missed, rule, report);
             }
         }
     }

@@ -16,12 +16,14 @@ impl Ledger {
         let deadlines = self.work.deadlines.iter().filter(move |(_, (at, _))| *at <= now).map(|(job, _)| *job);
         deadlines.chain(self.work.alarms.keys().copied().filter(move |job| reminding_rule(self, *job, now).is_some()))
     }
+}
 
+impl Alarms<'_> {
     /// Reports that the open run or flow with this id is late, or takes too long.
-    pub(crate) fn tell_slow(&mut self, at: UnixMs, id: RunId, run: Run, event: Event, rule: Rule) {
-        let work = Work { place: self.group(id).map(|_| (id, 0)), ..Work::of(Arc::new(run), Verdict::OPEN, at) };
-        let report = work.report(self);
-        Alarms(self).open(at, event, rule, report);
+    pub fn tell_slow(&mut self, at: UnixMs, id: RunId, run: Run, event: Event, rule: Rule) {
+        let work = Work { place: self.0.group(id).map(|_| (id, 0)), ..Work::of(Arc::new(run), Verdict::OPEN, at) };
+        let report = work.report(self.0);
+        self.open(at, event, rule, report);
     }
 }
 

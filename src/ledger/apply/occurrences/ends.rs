@@ -10,89 +10,89 @@ use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, Concern, JobId, OccurrenceResult, Reason, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 
 use super::judge::judge;
+use super::repair::repair_ended;
 use super::work::{Origin, Work};
 
-impl Ledger {
+/// The ends of runs and flows in one turn.
+pub(crate) struct Ends<'a>(pub &'a mut Ledger);
+
+impl Ends<'_> {
     /// Queues the end of an attempt. A retry that never started leaves the attempt before it.
-    pub(crate) fn queue_end(&mut self, turn: &mut Turn, run: &OpenRun, row: Arc<Run>) {
-        if self.level() < OCCURRENCES || self.is_part(run.id) {
+    pub fn queue(&mut self, turn: &mut Turn, run: &OpenRun, row: Arc<Run>) {
+        if self.0.level() < OCCURRENCES || self.0.is_part(run.id) {
             return;
         }
-        self.work.needed.forget_run(run.id);
-        let before = (run.trigger == Trigger::Retry).then(|| self.work.before_retry.remove(&run.id)).flatten();
+        self.0.work.needed.forget_run(run.id);
+        let before = (run.trigger == Trigger::Retry).then(|| self.0.work.before_retry.remove(&run.id)).flatten();
         let before = before.filter(|_| !Verdict::of_run(&row).result.has_run() && !mutation::is(Mutation::LeavesFailureToRetry));
         let at = row.finished_at.unwrap_or(row.scheduled_at);
         turn.ended.push(Ended { source: run.id, row: before.unwrap_or(row), at, is_by_hand: run.is_by_hand });
     }
 
     /// Queues the end of fires that never had an open run.
-    pub(crate) fn queue_skip(&self, turn: &mut Turn, row: Arc<Run>, at: UnixMs) {
-        if self.level() >= OCCURRENCES {
+    pub fn queue_skip(&self, turn: &mut Turn, row: Arc<Run>, at: UnixMs) {
+        if self.0.level() >= OCCURRENCES {
             turn.ended.push(Ended { source: row.id, is_by_hand: row.trigger == Trigger::Manual, row, at });
         }
     }
 
     /// Takes back the end that was just queued, because a retry follows.
-    pub(crate) fn defer_end(&mut self, turn: &mut Turn, ended: RunId, retry: RunId) {
+    pub fn defer(&mut self, turn: &mut Turn, ended: RunId, retry: RunId) {
         if let Some(ended) = turn.ended.pop_if(|last| last.source == ended) {
-            self.work.before_retry.insert(retry, ended.row);
+            self.0.work.before_retry.insert(retry, ended.row);
         }
     }
 
-    pub(crate) fn judge_ends(&mut self, turn: &mut Turn) {
+    pub fn judge(&mut self, turn: &mut Turn) {
         // All of them have left the open runs, so only this order shows which is older.
         turn.ended.sort_by_key(|ended| ended.row.scheduled_at);
         for ended in std::mem::take(&mut turn.ended) {
-            let Some((id, step)) = self.membership(ended.source).map(|place| (place.id, place.step)) else {
-                judge_lone(self, turn, ended);
+            let Some((id, step)) = self.0.membership(ended.source).map(|place| (place.id, place.step)) else {
+                judge_lone(self.0, turn, ended);
                 continue;
             };
-            let judged = FlowJudge::new(self, ended.at, id).and_then(|mut flow| flow.step_ended(turn, step, ended.row));
-            self.check(ended.at, judged);
+            let judged = FlowJudge::new(self.0, ended.at, id).and_then(|mut flow| flow.step_ended(turn, step, ended.row));
+            self.0.check(ended.at, judged);
         }
     }
 
     /// Forgets the newest successes that no older work can overtake any more. All ends of the command must be judged.
-    pub(crate) fn forget_order(&mut self, turn: &mut Turn) {
+    pub fn forget_order(&mut self, turn: &mut Turn) {
         for (job, root) in std::mem::take(&mut turn.ahead) {
-            let oldest_open = self.oldest_open(job, root);
-            self.work.health.forget_order(job, oldest_open);
+            let oldest_open = self.0.oldest_open(job, root);
+            self.0.work.health.forget_order(job, oldest_open);
         }
     }
 
     /// Judges a flow that has ended. Returns whether it has work left to resume.
-    pub(crate) fn end_round(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Result<bool, Broken> {
-        let mut judge = FlowJudge::new(self, at, id)?;
+    pub fn end_round(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Result<bool, Broken> {
+        let mut judge = FlowJudge::new(self.0, at, id)?;
         let verdict = Verdict::of_flow(&judge.verdicts);
         let counts = judge.counts();
         judge.flow_ended(turn)?;
 
         let flow = judge.flow;
-        if self.flows.round(id).has_run {
-            self.flows.round_mut(id).ended_in = turn.index;
+        if self.0.flows.round(id).has_run {
+            self.0.flows.round_mut(id).ended_in = turn.index;
         }
-        if flow.resumes > 0 || self.backfill_of(id).is_some() {
-            self.repair_ended(turn, (flow.job(), flow.scheduled_at), counts.then_some(verdict));
+        if flow.resumes > 0 || self.0.backfill_of(id).is_some() {
+            repair_ended(self.0, turn, (flow.job(), flow.scheduled_at), counts.then_some(verdict));
         }
-        let is_needless = !counts && self.flows.round(id).is_recalled;
+        let is_needless = !counts && self.0.flows.round(id).is_recalled;
         Ok((verdict.has_work_left() || flow.state() != RunState::Succeeded) && !is_needless)
     }
 
     /// A lost run has turned out to be a success (PROTOCOL F3). That changes its occurrence, unless a later try has replaced it.
-    pub(crate) fn judge_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: Arc<Run>, member: Option<(GroupId, usize)>) {
+    pub fn judge_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: Arc<Run>, member: Option<(GroupId, usize)>) {
         if let Some((id, step)) = member.filter(|(id, _)| id.step.is_none()) {
-            let judged = FlowJudge::new(self, at, id.flow).and_then(|mut flow| flow.step_corrected(turn, step as u32, row));
-            return self.check(at, judged);
+            let judged = FlowJudge::new(self.0, at, id.flow).and_then(|mut flow| flow.step_corrected(turn, step as u32, row));
+            return self.0.check(at, judged);
         }
-        let is_blamed = self.health().of(row.job_id).is_some_and(|health| health.blames(row.id));
-        if is_blamed
-            || self
-                .needed()
-                .verdicts(row.job_id)
-                .any(|(run, verdict)| run == row.id && verdict.cause == Some(Cause::Lost) && verdict.step == 0)
-        {
-            let is_by_hand = !self.is_of_schedule(&row) && !row.is_backfill();
-            judge_lone(self, turn, Ended { source: row.id, is_by_hand, row, at });
+        let is_blamed = self.0.health().of(row.job_id).is_some_and(|health| health.blames(row.id));
+        let is_lost_in = |(run, verdict): (RunId, Verdict)| run == row.id && verdict.cause == Some(Cause::Lost) && verdict.step == 0;
+        if is_blamed || self.0.needed().verdicts(row.job_id).any(is_lost_in) {
+            let is_by_hand = !self.0.is_of_schedule(&row) && !row.is_backfill();
+            judge_lone(self.0, turn, Ended { source: row.id, is_by_hand, row, at });
         }
     }
 }
@@ -120,7 +120,7 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     };
     judge(ledger, turn, &work);
     if backfill.is_some() {
-        ledger.repair_ended(turn, (job, due), verdict.result.has_run().then_some(verdict));
+        repair_ended(ledger, turn, (job, due), verdict.result.has_run().then_some(verdict));
     } else if has_steps && !is_manual && !verdict.result.has_run() {
         judge_steps_of_skipped(ledger, turn, &work);
     }
@@ -209,7 +209,7 @@ impl<'a> FlowJudge<'a> {
     }
 
     fn step_corrected(&mut self, turn: &mut Turn, step: u32, row: Arc<Run>) -> Result<(), Broken> {
-        let is_replaced = self.ledger.newer_flow(self.id, &self.flow).is_some();
+        let is_replaced = self.ledger.flows.newer_flow(self.id, &self.flow).is_some();
         if self.verdict(step)?.result != OccurrenceResult::Done || is_replaced {
             return Ok(());
         }

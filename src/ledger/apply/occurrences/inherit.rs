@@ -15,29 +15,26 @@ use super::work::{Origin, Work};
 /// The watermark is at most about this far ahead of the clock.
 const LOOKED_AHEAD_MS: i64 = 5_000;
 
-impl Ledger {
-    /// The cluster has reached level 7.
-    pub(crate) fn begin_to_judge(&mut self) {
-        self.work.health.is_recalling = !self.jobs.is_empty();
-        for (job, trouble) in self.notifications.troubles.clone() {
-            from_trouble(self, job, &trouble);
+/// The cluster has reached level 7.
+pub(crate) fn at_rise(ledger: &mut Ledger) {
+    ledger.work.health.is_recalling = !ledger.jobs.is_empty();
+    for (job, trouble) in ledger.notifications.troubles.clone() {
+        from_trouble(ledger, job, &trouble);
+    }
+    for retry in ledger.open.clone().values().filter(|run| run.trigger == Trigger::Retry) {
+        if let Some(before) = retry.retry_of.filter(|_| !ledger.is_part(retry.id)) {
+            let row = ledger.run(before).unwrap_or_else(|| failed_row(ledger, retry.job, before, retry.scheduled_at));
+            ledger.work.before_retry.insert(retry.id, Arc::new(row));
         }
-        for retry in self.open.clone().values().filter(|run| run.trigger == Trigger::Retry) {
-            if let Some(before) = retry.retry_of.filter(|_| !self.is_part(retry.id)) {
-                let row = self.run(before).unwrap_or_else(|| failed_row(self, retry.job, before, retry.scheduled_at));
-                self.work.before_retry.insert(retry.id, Arc::new(row));
-            }
-        }
-        for (id, flow) in Vec::from_iter(self.open_flows().map(|(id, flow)| (id, flow.clone()))) {
-            let round = self.flows.round_mut(id);
-            round.has_run = flow.ends().any(|end| end.verdict().result.has_run());
-            round.judged = flow.members.iter().zip(0..).skip(1).filter(|(step, _)| step.end.is_some()).map(|(_, number)| number).collect();
-            // A failure was told when it happened.
-            if let Some((failed, step)) = flow.members.iter().zip(0..).find(|(step, _)| step.end.is_some_and(|end| end.state.is_failure()))
-            {
-                round.judged.extend([0]);
-                from_open_flow(self, id, Verdict { step, ..failed.verdict() });
-            }
+    }
+    for (id, flow) in Vec::from_iter(ledger.open_flows().map(|(id, flow)| (id, flow.clone()))) {
+        let round = ledger.flows.round_mut(id);
+        round.has_run = flow.ends().any(|end| end.verdict().result.has_run());
+        round.judged = flow.members.iter().zip(0..).skip(1).filter(|(step, _)| step.end.is_some()).map(|(_, number)| number).collect();
+        // A failure was told when it happened.
+        if let Some((failed, step)) = flow.members.iter().zip(0..).find(|(step, _)| step.end.is_some_and(|end| end.state.is_failure())) {
+            round.judged.extend([0]);
+            from_open_flow(ledger, id, Verdict { step, ..failed.verdict() });
         }
     }
 }

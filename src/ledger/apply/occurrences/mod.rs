@@ -26,6 +26,12 @@ use crate::state::Ledger;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{JobId, Run, RunId, UnixMs};
 
+pub(crate) use alarms::Alarms;
+pub(crate) use below_7::RunAlarms;
+pub(crate) use ends::Ends;
+pub(crate) use inherit::at_rise;
+pub(crate) use repair::repair;
+
 #[doc(hidden)]
 impl Ledger {
     pub fn health(&self) -> &Healths {
@@ -58,8 +64,8 @@ impl Ledger {
     pub(super) fn apply_occurrence(&mut self, turn: &mut Turn, command: OccurrenceCommand) -> Reply {
         match command {
             _ if self.level() < OCCURRENCES => return Reply::Refused,
-            OccurrenceCommand::Repair(repair) => return self.repair(turn, *repair),
-            OccurrenceCommand::Await(runs) => runs.into_iter().for_each(|(run, job, awaited)| self.await_need(turn, run, job, awaited)),
+            OccurrenceCommand::Repair(repair) => return repair::repair(self, turn, *repair),
+            OccurrenceCommand::Await(runs) => runs.into_iter().for_each(|(run, job, awaited)| await_need(self, turn, run, job, awaited)),
             OccurrenceCommand::Recall { jobs, is_last } => inherit::from_history(self, jobs, is_last),
             OccurrenceCommand::Remind { at, jobs } => jobs.into_iter().for_each(|job| clock::remind(self, at, job)),
             OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
@@ -68,11 +74,11 @@ impl Ledger {
         }
         Reply::Done
     }
+}
 
-    fn await_need(&mut self, turn: &mut Turn, run: RunId, job: JobId, awaited: Awaited) {
-        if let Some(waiting) = self.open.get(&run) {
-            turn.touch(Effect::Waiting(waiting.job));
-            self.work.needed.wait(run, job, awaited);
-        }
+fn await_need(ledger: &mut Ledger, turn: &mut Turn, run: RunId, job: JobId, awaited: Awaited) {
+    if let Some(waiting) = ledger.open.get(&run) {
+        turn.touch(Effect::Waiting(waiting.job));
+        ledger.work.needed.wait(run, job, awaited);
     }
 }

@@ -13,25 +13,6 @@ use chrono_flow_model::{JobId, OccurrenceResult, Only, RunId, UnixMs, Verdict, l
 use super::selection::Selection;
 
 impl Ledger {
-    pub(crate) fn repair(&mut self, turn: &mut Turn, repair: Repair) -> Reply {
-        if let Some(result) = self.result_of(&repair.request) {
-            return result.reply();
-        }
-        if repair.past.is_some() && (!self.has_begun || self.on_hold_since().is_some()) {
-            return Reply::NotYet;
-        }
-        let request = repair.request;
-        let result = match check(self, &repair) {
-            Ok(flow) => {
-                reopen(self, turn, flow, repair);
-                RequestResult::Resumed
-            }
-            Err(unfit) => RequestResult::Unfit(unfit),
-        };
-        self.remember(&request, result);
-        result.reply()
-    }
-
     /// Whether this request has begun a repair before (PROTOCOL A3).
     #[doc(hidden)]
     pub fn has_repaired(&self, request: &Request) -> bool {
@@ -44,19 +25,6 @@ impl Ledger {
         self.work.repairs.verdict((self.root_of(job), due)).is_some_and(|verdict| !verdict.has_work_left())
     }
 
-    /// Once an occurrence is done, none of its earlier flows can be resumed. `verdict` is None if the repair never started.
-    pub(super) fn repair_ended(&mut self, turn: &Turn, occurrence @ (root, due): (JobId, UnixMs), verdict: Option<Verdict>) {
-        self.work.repairs.note(turn.index, occurrence, verdict);
-        if verdict.is_none_or(Verdict::has_work_left) || mutation::is(Mutation::RepairsTwice) {
-            return;
-        }
-        let ended = self.flows.at(root, due).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
-        for (ended_at, id) in Vec::from_iter(ended.filter(|kept| self.flows.kept.contains(kept))) {
-            self.stop_keeping(ended_at, id);
-            self.forget_flow(id);
-        }
-    }
-
     /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
     pub(crate) fn is_taken_from_backfill(&self, only: Only, job: JobId, due: UnixMs) -> bool {
         let repaired = self.work.repairs.verdict((job, due));
@@ -67,12 +35,37 @@ impl Ledger {
             Only::Failed => repaired.is_some_and(|verdict| !verdict.has_work_left()) || self.is_open_at(job, due),
         }
     }
+}
 
-    /// The kept flow that has replaced this one as the result of its occurrence.
-    pub(super) fn newer_flow(&self, id: RunId, flow: &Group) -> Option<(RunId, &Arc<Group>)> {
-        let has_run = |id: RunId, flow: &Group| self.flows.round(id).ended_in > 0 || flow.ends().any(|end| end.verdict().result.has_run());
-        let started = self.flows.at(flow.job(), flow.scheduled_at).filter(|(other, flow)| has_run(*other, flow));
-        started.max_by_key(|(other, flow)| (self.flows.round(*other).ended_in, flow.ended_at)).filter(|(newest, _)| *newest != id)
+pub(crate) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair) -> Reply {
+    if let Some(result) = ledger.result_of(&repair.request) {
+        return result.reply();
+    }
+    if repair.past.is_some() && (!ledger.has_begun || ledger.on_hold_since().is_some()) {
+        return Reply::NotYet;
+    }
+    let request = repair.request;
+    let result = match check(ledger, &repair) {
+        Ok(flow) => {
+            reopen(ledger, turn, flow, repair);
+            RequestResult::Resumed
+        }
+        Err(unfit) => RequestResult::Unfit(unfit),
+    };
+    ledger.remember(&request, result);
+    result.reply()
+}
+
+/// Once an occurrence is done, none of its earlier flows can be resumed. `verdict` is None if the repair never started.
+pub(super) fn repair_ended(ledger: &mut Ledger, turn: &Turn, occurrence @ (root, due): (JobId, UnixMs), verdict: Option<Verdict>) {
+    ledger.work.repairs.note(turn.index, occurrence, verdict);
+    if verdict.is_none_or(Verdict::has_work_left) || mutation::is(Mutation::RepairsTwice) {
+        return;
+    }
+    let ended = ledger.flows.at(root, due).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
+    for (ended_at, id) in Vec::from_iter(ended.filter(|kept| ledger.flows.kept.contains(kept))) {
+        ledger.flows.stop_keeping(ended_at, id);
+        ledger.forget_flow(id);
     }
 }
 
@@ -112,7 +105,7 @@ fn check_values(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Un
     let is_marked = |step: &Member| matches!(repair.action, RepairAction::MarkDone { job, .. } if job == step.job);
     let mut steps = flow.members.iter().zip(repair.action.select(flow)).zip(0..);
     let outdated = steps.find(|((step, selection), number)| {
-        *selection == Selection::Rest && !is_marked(step) && ledger.has_outdated_parts(repair.flow, flow, *number)
+        *selection == Selection::Rest && !is_marked(step) && ledger.flows.has_outdated_parts(repair.flow, flow, *number)
     });
     outdated.map_or(Ok(()), |((step, _), _)| Err(Unfit::ValuesChanged(step.job)))
 }
@@ -129,7 +122,7 @@ fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result
         let members = ledger.flows.groups_of(id).flat_map(|(_, group)| &group.members);
         Vec::from_iter(members.map(|member| (member.job, member.counted().is_some_and(|end| !end.verdict().has_work_left()))))
     };
-    match ledger.newer_flow(repair.flow, flow).filter(|_| matches!(repair.action, RepairAction::Resume { .. })) {
+    match ledger.flows.newer_flow(repair.flow, flow).filter(|_| matches!(repair.action, RepairAction::Resume { .. })) {
         Some((newer, _)) if successes(newer) != successes(repair.flow) => Err(Unfit::Outdated(newer)),
         _ => Ok(()),
     }
@@ -144,7 +137,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     let mut round =
         Round { has_run: false, is_overtaken, overtaken_steps: overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
-        (Some(ended_at), _) => ledger.stop_keeping(ended_at, id),
+        (Some(ended_at), _) => ledger.flows.stop_keeping(ended_at, id),
         (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
             round = Round {

@@ -119,7 +119,7 @@ impl Work {
             parameters: own.parameters,
             flow: own.flow.map(|place| *place),
             backfill: own.backfill_id,
-            found_by: ledger.found_by(self.source, self.place.map(|(flow, _)| flow)),
+            found_by: ledger.days().found_by(self.source, self.place.map(|(flow, _)| flow)),
             moved_from: own.moved_from,
             ..Detail::of(self.verdict)
         };
