@@ -72,10 +72,12 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
         let mut occurrences = lines.pop().map(|line| line.occurrences(id, edges)).unwrap_or_default();
         let alone = runs.iter().map(|(_, run)| run).filter(|run| run.is_stray_part() && !wholes.contains(&(run.job_id, run.scheduled_at)));
         occurrences.extend(of_stray_parts(alone));
-        // A step that has left the flow keeps the work that it did.
-        for earlier in lines.iter().rev().flat_map(|line| line.occurrences(id, edges)).filter(|it| it.result.has_run()) {
-            if occurrences.iter().all(|it| it.job_id != earlier.job_id) {
-                occurrences.push(earlier);
+        // A step that has run, and has left the flow since, keeps the result of the last line that had it.
+        let earlier = Vec::from_iter(lines.iter().rev().flat_map(|line| line.occurrences(id, edges)));
+        for step in &earlier {
+            let has_run = || earlier.iter().any(|it| it.job_id == step.job_id && it.result.has_run());
+            if occurrences.iter().all(|it| it.job_id != step.job_id) && has_run() {
+                occurrences.push(step.clone());
             }
         }
         occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || runs.iter().any(|(_, run)| run.job_id == it.job_id));

@@ -138,7 +138,12 @@ impl<'a> Truth<'a> {
                 || self.is_asked(&[Ask::RedoOnly, Ask::MarkDone], job, due)
         };
         let is_begun = |step: i64| matches!(proof, Proof::Certain(_)) && !self.tries(step, due).is_empty();
-        let mut needed = joined.into_iter().filter(|step| *step != job && (self.is_needed(*step) || is_begun(*step)));
+        // The edges of a deleted job are gone, so nobody can be certain that the steps after it are needless.
+        let is_orphan = |step: i64| {
+            let is_gone = |job: i64| matches!(proof, Proof::Certain(at) if self.deleted_at(job).is_some_and(|deleted| deleted <= at));
+            !is_gone(step) && self.edges[&step].iter().any(|(parent, _)| is_gone(*parent))
+        };
+        let mut needed = joined.into_iter().filter(|step| *step != job && (self.is_needed(*step) || is_begun(*step) || is_orphan(*step)));
         needed.all(|step| self.has_succeeded(step, due, proof) && (proof != Proof::Last || is_fresh(step)))
     }
 

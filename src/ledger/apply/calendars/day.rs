@@ -84,7 +84,9 @@ impl<'a> Days<'a> {
         let may_move = self.0.calendars.marks.contains_key(&run.job)
             || run.job(self.0)?.mentions("when_closed")
             || self.0.flows.repeat_of(run.id).is_some();
-        if !is_step && !may_move && self.zones_since(run.job, run.scheduled_at).next().is_none() {
+        let round = self.0.membership(run.id).and_then(|place| self.0.flows.rounds.get(&place.id));
+        let is_edited = round.is_some_and(|round| round.first_root.is_some());
+        if !is_step && !may_move && !is_edited && self.zones_since(run.job, run.scheduled_at).next().is_none() {
             return None;
         }
         let (root, origin) = self.of_run(run)?;

@@ -69,8 +69,10 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     if work.origin == (Origin::Repair { is_overtaken: true }) || ledger.health().is_overtaken(work.job(), work.due()) {
         return Alarms(ledger).tell_once(work, event);
     }
+    // If this time is undone already, the ledger has seen all later successes.
+    let is_known = ledger.health().of(work.job()).is_some_and(|health| health.left().any(|times| times.contains(work.due())));
     ledger.work.health.fail(work.job(), work.undone());
-    if work.origin != Origin::Live || work.is_manual {
+    if !is_known && (work.origin != Origin::Live || work.is_manual) {
         ledger.work.health.doubt(work.job());
     }
     Alarms(ledger).raise(work, event);

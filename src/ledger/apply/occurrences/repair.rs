@@ -79,7 +79,9 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
             }
             Group::clone(kept)
         }
-        (None, Some(past)) => past.steps.clone(),
+        (None, Some(past)) if ledger.has_job(past.steps.job()) => past.steps.clone(),
+        // The root was deleted after the request was checked. Its zone gave the day.
+        (None, Some(_)) => return Err(Unfit::NoSuchStep),
         (None, None) => return Err(Unfit::NotKept),
     };
     let named = repair.action.job().map(|job| flow.members.iter().find(|member| member.job == job).ok_or(Unfit::NoSuchStep)).transpose()?;
