@@ -85,6 +85,11 @@ impl Ledger {
             }
         }
         let judges = self.level() >= OCCURRENCES;
+        // Only its root makes a backfill wait for other work of its time. Steps with `on: done` would run beside that (PROTOCOL K4).
+        let is_other = |(flow, group): (RunId, &Arc<Group>)| flow != id.flow && group.ended_at.is_none();
+        if judges && self.stands_by(run) && started_at.is_none() && self.flows.at(run.job, run.scheduled_at).any(is_other) {
+            self.flows.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
+        }
         let Some(member) = self.flows.member_mut(seat.place()).filter(|member| member.open_run() == Some(run.id)) else { return };
         let end = End { run: run.id, attempt: run.attempt, state, reason, started_at, finished_at };
         // A retry that is skipped leaves the failure before it, unless that has turned out to be a success (PROTOCOL F3).
