@@ -20,6 +20,7 @@ use chrono_flow::ledger::{
 };
 use chrono_flow::model::{ClusterId, JobId, JobSpec, NodeId, Outcome, RunState, SessionId, UnixMs, WorkerId};
 use chrono_flow::rpc::peer::FRAMES_BYTES_MAX;
+use chrono_flow_ledger::OccurrenceCommand;
 use uuid::Uuid;
 
 use crate::support::figures::{Cpu, median, print_ratio};
@@ -222,7 +223,9 @@ impl Leader {
         let (request, calendar) = (Request { id: Uuid::new_v4(), is_named: false }, Some(calendars::calendar().into()));
         let write =
             CalendarCommand::Write { request, beyond: BEGIN, author: "".into(), name: calendars::NAME.into(), expected: None, calendar };
-        self.propose(&[Command::Raise { level: chrono_flow::level::level_max() }, Command::Calendar(write)]).await?;
+        // A leader reads earlier troubles from the history, which is empty here. Until then, the ledger keeps the success of each job.
+        let recalled = Command::Occurrence(OccurrenceCommand::Recall { jobs: Vec::new(), is_last: true });
+        self.propose(&[Command::Raise { level: chrono_flow::level::level_max() }, recalled, Command::Calendar(write)]).await?;
         session.context("a session")
     }
 

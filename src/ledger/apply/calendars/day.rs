@@ -86,7 +86,8 @@ impl<'a> Days<'a> {
             || self.0.flows.repeat_of(run.id).is_some();
         let round = self.0.membership(run.id).and_then(|place| self.0.flows.rounds.get(&place.id));
         let is_edited = round.is_some_and(|round| round.first_root.is_some());
-        if !is_step && !may_move && !is_edited && self.zones_since(run.job, run.scheduled_at).next().is_none() {
+        let had_other_zone = !self.0.work.zones.is_empty() && self.zones_since(run.job, run.scheduled_at).next().is_some();
+        if !is_step && !may_move && !is_edited && !had_other_zone {
             return None;
         }
         let (root, origin) = self.of_run(run)?;

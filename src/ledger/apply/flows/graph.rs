@@ -38,7 +38,8 @@ impl Ledger {
 
     /// Whether a job exists, and another one names it in `needs`.
     pub fn is_needed(&self, job: JobId) -> bool {
-        below(&self.flows.needers, job).next().is_some() && self.has_job(job)
+        // Each end of a run asks, and even an empty range is slow to build.
+        !self.flows.needers.is_empty() && below(&self.flows.needers, job).next().is_some() && self.has_job(job)
     }
 
     pub fn needed_jobs(&self) -> impl Iterator<Item = JobId> + use<> {
@@ -100,7 +101,8 @@ impl Ledger {
 
     /// Whether a run of this job for that time surely had later steps.
     pub(crate) fn had_steps_at(&self, job: JobId, due: UnixMs) -> bool {
-        self.children_of(job).any(|child| self.joined_at(child).is_some_and(|since| since < due)) && self.parents_of(job).next().is_none()
+        let had_joined = |child: JobId| self.joined_at(child).is_some_and(|since| since < due);
+        !self.flows.children.is_empty() && self.children_of(job).any(had_joined) && self.parents_of(job).next().is_none()
     }
 
     /// The flow that a root would have started at this time, by today's edges. Steps that did not exist yet have no job.
