@@ -120,7 +120,7 @@ mod tests {
             ("delete_job", AuditObject::Job { job, name }, "job 7 N".into()),
             ("run_job", AuditObject::Run { job, label: name, run: id }, format!("job 7 N, run {ID}")),
             ("skip_run", AuditObject::Fire { job, name, due: UnixMs(0) }, "job 7 N, due at 1970-01-01T00:00:00Z".into()),
-            ("pause_backfill", backfill, format!("job 7 N, backfill {ID} from 1970-01-01T00:00:00Z until 1970-01-01T00:00:01.500Z")),
+            ("pause_backfill", backfill, format!("job 7 N, backfill {ID} from 1970-01-01T00:00:00Z until 1970-01-01T00:00:01.5Z")),
             ("cancel_flow", AuditObject::Flow { flow: id, label: name }, format!("flow {ID} of N")),
             ("sign_in", AuditObject::Token { id: "ab12", name }, "ab12 N".into()),
         ]
