@@ -423,6 +423,7 @@ impl Core {
         let due = self.timers.due_by_id(to, partial.map_or(JobId(i64::MIN), |partial| partial.up_to));
         let mut decide = Decide { at: now, after: ledger.last_change(), to, ..Decide::default() };
         let (mut last, mut moves, mut skips) = (None, Vec::new(), Vec::new());
+        let mut schedules = Vec::new();
         for id in due {
             if decide.fires.len() + decide.skips.len() + CAUSE_WEIGHT * (moves.len() + skips.len()) >= self.settings.fates_max {
                 decide.part = last;
@@ -431,7 +432,7 @@ impl Core {
             last = Some(id);
             let from = ledger.decided_up_to(id);
             let Some(job) = self.parsed.get(ledger, &self.timers, id).filter(|_| from < to) else { continue };
-            let entries = self.timers.agenda(ledger, &job).walk(from, to).inspect(|entry| match entry {
+            let entries = self.timers.agenda(ledger, &job, &mut schedules).walk(from, to).inspect(|entry| match entry {
                 Entry::Moved(moved) => moves.push(Move::clone(moved)),
                 Entry::Skipped { fires, reason, cause } => {
                     let range = fires.range(from, to).map(|(from, to, count)| Skip { job: id, from, to, count, reason: *reason });
@@ -445,6 +446,7 @@ impl Core {
             decide.fires.extend(fates.fires);
             decide.skips.extend(fates.skips);
         }
+        self.timers.keep(schedules);
         let is_plain = moves.is_empty() && skips.is_empty();
         Some(if is_plain { Command::Decide(decide) } else { Command::Calendar(CalendarCommand::Decide { decide, moves, skips }) })
     }

@@ -3,6 +3,7 @@
 //! A stage without an acknowledgement proves nothing (PROTOCOL D1). It is repeated, and only to the same session, which notices the
 //! repetition. So this state may be lost with a leader: the next one sends all orders for assigned runs again.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::OpenRun;
@@ -53,11 +54,19 @@ impl Staging {
     pub fn look_at(&mut self, id: RunId, run: Option<&OpenRun>) {
         let assigned = run.and_then(|run| run.assigned.as_ref());
         let (Some(run), Some(assigned)) = (run, assigned) else { return self.forget(id) };
-        let is_new = self.runs.get(&id).is_none_or(|(session, epoch, _)| (*session, *epoch) != (assigned.session, assigned.epoch));
-        if is_new {
-            self.forget(id);
-            self.runs.insert(id, (assigned.session, assigned.epoch, run.start_at));
-        }
+        let current = (assigned.session, assigned.epoch, run.start_at);
+        let is_new = match self.runs.entry(id) {
+            Entry::Occupied(known) if (known.get().0, known.get().1) == (assigned.session, assigned.epoch) => false,
+            Entry::Occupied(mut known) => {
+                let (session, _, start_at) = known.insert(current);
+                self.drop_orders(id, session, start_at);
+                true
+            }
+            Entry::Vacant(place) => {
+                place.insert(current);
+                true
+            }
+        };
         self.touched.insert(assigned.session);
         let pending = self.sessions.entry(assigned.session).or_default();
         if is_new {
@@ -73,7 +82,12 @@ impl Staging {
     }
 
     fn forget(&mut self, id: RunId) {
-        let Some((session, _, start_at)) = self.runs.remove(&id) else { return };
+        if let Some((session, _, start_at)) = self.runs.remove(&id) {
+            self.drop_orders(id, session, start_at);
+        }
+    }
+
+    fn drop_orders(&mut self, id: RunId, session: SessionId, start_at: UnixMs) {
         let Some(pending) = self.sessions.get_mut(&session) else { return };
         pending.outstanding.remove(&(start_at, id));
         pending.to_stage.remove(&(start_at, id));

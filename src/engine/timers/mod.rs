@@ -63,9 +63,20 @@ impl Timers {
         });
     }
 
-    /// Like `agenda`. The schedule of a frequent job is not parsed again.
-    pub(super) fn agenda(&self, ledger: &Ledger, job: &Job) -> Agenda {
-        self.frequent.get(&job.id).map_or_else(|| agenda(ledger, job), |fires| ledger.agenda(job, fires.clone()))
+    /// Like `agenda`. The schedule of a frequent job is not parsed again. That of another one goes into `parsed`, for `keep`.
+    pub(super) fn agenda(&self, ledger: &Ledger, job: &Job, parsed: &mut Vec<(JobId, JobFires)>) -> Agenda {
+        if let Some(fires) = self.frequent.get(&job.id) {
+            return ledger.agenda(job, fires.clone());
+        }
+        let agenda = agenda(ledger, job);
+        parsed.extend((!is_timed_by_calendar(job)).then(|| (job.id, agenda.fires().clone())));
+        agenda
+    }
+
+    /// Keeps the schedules of a decision until their timers advance, which then parses no job again.
+    pub(super) fn keep(&mut self, parsed: Vec<(JobId, JobFires)>) {
+        let room = FREQUENT_MAX.saturating_sub(self.frequent.len());
+        self.frequent.extend(parsed.into_iter().take(room));
     }
 
     pub fn earliest(&self) -> Option<UnixMs> {
@@ -94,13 +105,16 @@ fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<
     let has_marks = !ledger.marks(head.id).is_empty();
     let job = (head.is_enabled || has_marks).then(|| job.unpack())?;
     let (fires, after) = (fires_with(&job, cache).unwrap_or_else(JobFires::never), ledger.decided_up_to(job.id));
-    // Most fires get their fate at their own instant, whatever the calendar says.
-    let needs_agenda = has_marks || job.spec.when_closed == WhenClosed::Previous || !job.spec.business_days.is_empty();
-    if needs_agenda {
+    if has_marks || is_timed_by_calendar(&job) {
         Some((ledger.agenda(&job, fires).next_decision(after)?, None))
     } else {
         Some((fires.next_after(after)?, Some(fires)))
     }
+}
+
+/// Other fires get their fate at their own instant, whatever the calendar says.
+fn is_timed_by_calendar(job: &Job) -> bool {
+    job.spec.when_closed == WhenClosed::Previous || !job.spec.business_days.is_empty()
 }
 
 /// A paused job has only the fires that have moved before its pause.

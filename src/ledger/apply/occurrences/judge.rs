@@ -29,7 +29,9 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     // A flow that is done also ends the trouble of the steps that it did not need.
     let was_needless = work.verdict == Verdict::NOT_NEEDED && work.blame.is_some_and(|(_, flow)| !flow.has_work_left());
     let concern = if was_needless { Concern::Success } else { work.verdict.concern() };
-    let oldest_open = ledger.oldest_open(job, work.root);
+    // Only older work matters to a success, and the search costs as much as all the rest.
+    let is_in_order = work.verdict == Verdict::DONE && !ledger.has_open_before(work.due());
+    let oldest_open = if is_in_order { None } else { ledger.oldest_open(job, work.root) };
     if concern != Concern::GaveWay
         && (work.verdict.result.has_run() || oldest_open.is_none())
         && ledger.notifications.overlaps.contains_key(&job)

@@ -184,6 +184,11 @@ impl Ledger {
             || self.flows.open_of(job).any(|(_, flow)| flow.scheduled_at == due)
     }
 
+    /// Whether any job may have open work for an earlier time.
+    pub(super) fn has_open_before(&self, due: UnixMs) -> bool {
+        !self.flows.open.is_empty() || self.open.first().is_some_and(|(run, _)| run.instant() < due)
+    }
+
     /// The due time of the oldest open run of a job, or of the oldest open flow of its root.
     pub(super) fn oldest_open(&self, job: JobId, root: JobId) -> Option<UnixMs> {
         // Each end of a run asks, so this reads only the ids, which have the due times.
