@@ -196,3 +196,20 @@ fn a_message_that_arrives_after_the_repair_advises_no_second_one() {
     assert_has(&text, "It has been repaired since.");
     assert!(!text.to_string().contains("chrono-flow run"), "{text}");
 }
+
+#[test]
+fn a_resume_that_fails_after_the_root_was_deleted_opens_an_alarm() {
+    let site = Site::new(
+        "{name: bill}
+         {name: check, after: [bill]}
+         {name: pay, after: [check], notify: {to: [ops], on: [failure, recovery]}}",
+    );
+    site.set("check", "fail");
+    let due = site.fire_to("bill", "failed");
+    site.delete("bill");
+    site.clear("check", "fail");
+    site.set("pay", "fail");
+    site.resume("check", due);
+    site.hears("ops", &["pay failure"]);
+    site.has_metric("pay", "failures", 1);
+}
