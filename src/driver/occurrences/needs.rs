@@ -28,7 +28,6 @@ const PASSED_MAX: usize = 1_000;
 const RUNS_PER_ENTRY_MAX: usize = 1_000;
 /// The period of a daily job, also when the clocks change.
 const DAILY_MS: RangeInclusive<i64> = 23 * 3_600_000..=25 * 3_600_000;
-const NONE: Awaited = Awaited { due: None, verdict: None };
 
 /// The need of all runs with the same times.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +110,8 @@ fn origin(due: Due) -> UnixMs {
 }
 
 async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Question) -> Awaited {
-    let mut awaited = NONE;
+    let none = Awaited { asked_for: time, due: None, verdict: None };
+    let mut awaited = none;
     let Some(root) = reader.ledger.job(reader.ledger.root_of(job)) else { return awaited };
     let agenda = agenda(&reader.ledger, &root);
     let mut is_bounded = false;
@@ -121,7 +121,7 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         if is_edited && due.moved_from.is_some() && !was_moved(reader, &root, due).await {
             due = Due { at: origin(due), moved_from: None };
         }
-        awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await };
+        awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await, ..none };
 
         // A time from before the edit counts if it is later, or stands in for this one.
         if is_edited {
@@ -132,9 +132,9 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
             match between(reader, job, before + 1, time).await.into_iter().rfind(counts) {
                 Some(other) => {
                     due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };
-                    awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
+                    awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()), ..none };
                 }
-                None if reader.is_from_ledger && has_work_between(&reader.ledger, &root, job, due.at + 1..=time) => return NONE,
+                None if reader.is_from_ledger && has_work_between(&reader.ledger, &root, job, due.at + 1..=time) => return none,
                 None => {}
             }
         }

@@ -22,6 +22,8 @@ pub struct Needed {
 /// The occurrence that a run waits for.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Awaited {
+    /// The time that the run stood for. An edit of its job or its calendar can merge other fires into it.
+    pub asked_for: UnixMs,
     /// None if the needed job has no such time.
     pub due: Option<UnixMs>,
     /// None if no record of it is known.

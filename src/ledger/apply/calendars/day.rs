@@ -124,10 +124,6 @@ impl Ledger {
             }
         }
         let may_merge = root.mentions("when_closed") || new.is_some_and(|new| new.as_str().contains("when_closed"));
-        if may_merge {
-            // A run without a flow may now stand for another time.
-            Vec::from_iter(self.open_runs_of(job).map(|run| run.id)).into_iter().for_each(|run| self.work.needed.forget_run(run));
-        }
         if leaves_zone || may_merge {
             keep_root(self, job);
         }

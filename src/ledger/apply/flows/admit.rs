@@ -83,19 +83,19 @@ impl Ledger {
         let ties = self.ties(run.job).filter(|_| run.trigger != Trigger::Retry && !self.is_part(run.id))?;
         let is_recent = |at: UnixMs, within_s: u32| now.since(at) <= i64::from(within_s) * 1000 || mutation::is(Mutation::NeedsAnyAge);
         ties.needs.iter().find(|(link, within_s)| match within_s {
-            0 => !self.is_done_for(run.id, link.id),
+            0 => !self.is_done_for(run, link.id),
             _ => !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)),
         })
     }
 
     /// Whether the occurrence of a job that a run waits for is done (PROTOCOL K5).
-    fn is_done_for(&self, run: RunId, job: JobId) -> bool {
+    fn is_done_for(&self, run: &OpenRun, job: JobId) -> bool {
         let is_done = |verdict: Verdict| verdict.result == OccurrenceResult::Done;
         if mutation::is(Mutation::NeedsAnyDay) {
             return self.needed().verdicts(job).any(|(_, verdict)| is_done(verdict));
         }
-        let Some(Awaited { due: Some(due), verdict: Some(verdict) }) = self.needed().awaited(run, job) else { return false };
-        is_done(verdict) && !self.is_open_at(job, due)
+        let Some(Awaited { asked_for, due: Some(due), verdict: Some(verdict) }) = self.needed().awaited(run.id, job) else { return false };
+        is_done(verdict) && !self.is_open_at(job, due) && self.days().of_run(run).is_some_and(|(_, time)| time == asked_for)
     }
 
     pub(crate) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
