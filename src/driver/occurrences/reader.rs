@@ -72,6 +72,12 @@ impl<'a> Reader<'a> {
         families.into_iter().find(|family| family.run(run).is_some()).ok_or(EngineError::NoSuchRun)
     }
 
+    /// The flow of a step that has outlived it, as far as the history has it.
+    pub async fn flow_of_stray(&mut self, step: &Run) -> Result<Option<Family>, EngineError> {
+        let root = self.ledger.root_of(step.job_id);
+        Ok(self.families_at([(root, step.scheduled_at)]).await?.into_iter().find(|family| family.of(root).is_some()))
+    }
+
     /// Follows the runs that were found to all others of their occurrences.
     pub async fn complete(&mut self, mut found: Found, mut times: BTreeSet<(JobId, UnixMs)>) -> Result<Vec<Family>, EngineError> {
         let store = &self.inner.store;

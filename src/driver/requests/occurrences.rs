@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use crate::occurrences::reader::{Reader, flow_of};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, OccurrenceQuery, OccurrencesApi, RepairPlan, Requester};
+use chrono_flow_engine::query::occurrences::live::Today;
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction, Unfit};
@@ -55,7 +56,14 @@ impl OccurrencesApi for EngineHandle {
         if reader.ledger.on_hold_since().is_some() {
             return Err(EngineError::Conflict(ON_HOLD.into()));
         }
-        let family = reader.family_with(run).await?;
+        let mut family = reader.family_with(run).await?;
+        let mut run = run;
+        // Alone, a step would begin a flow without its parents, and with another day.
+        if let Some(step) = family.run(run).filter(|_| family.is_stray(&Today(&reader.ledger))) {
+            let flow = reader.flow_of_stray(step).await?.filter(|_| !matches!(asked, RepairRequest::MarkDone { .. }));
+            family = flow.ok_or_else(|| in_words(&reader, Objection::StepsUnknown, "from"))?;
+            run = family.occurrences[0].run_id;
+        }
         let (row, root) = family.run(run).zip(family.occurrences.first()).ok_or(EngineError::NoSuchRun)?;
         if reader.ledger.has_repaired(&request) {
             // A whole repeat has begun a flow of its own, and a later one may count by now.

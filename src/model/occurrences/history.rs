@@ -41,6 +41,12 @@ impl Family {
         self.runs.iter().filter_map(|run| run.backfill_id).max()
     }
 
+    /// Whether it is only a step that has outlived its flow (PROTOCOL C7).
+    pub fn is_stray(&self, edges: &impl Edges) -> bool {
+        let is_own = |run: &Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp | Trigger::Backfill | Trigger::Manual);
+        self.runs.iter().all(|run| run.flow.is_none() && edges.has_parents(run.job_id) && !is_own(run))
+    }
+
     pub fn run(&self, id: RunId) -> Option<&Run> {
         self.runs.iter().find(|run| run.id == id)
     }
@@ -55,9 +61,11 @@ pub fn needs_parts(run: &Run) -> bool {
 /// `runs` must have each run once. With a run, it needs the others of its job and due time, and the steps of its flow.
 pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let places = places(&runs);
-    // A step that has outlived its flow is a family of its own (PROTOCOL C7).
+    // A step that has outlived its flow is a family of its own, until a repair runs it again (PROTOCOL C7).
     let strays = runs.iter().filter(|run| run.flow.is_none() && edges.has_parents(run.job_id));
     let strays = BTreeSet::from_iter(strays.map(|run| (run.job_id, run.scheduled_at)));
+    let repairs = runs.iter().filter(|run| run.flow.is_some() && strays.contains(&(run.job_id, run.scheduled_at)) && counts(run));
+    let repaired = BTreeSet::from_iter(repairs.filter(|run| is_repair(run)).map(|run| (run.job_id, run.scheduled_at)));
     let has_stray_parts = runs.iter().any(Run::is_stray_part);
     let wholes = BTreeSet::from_iter(runs.iter().filter(|run| has_stray_parts && !run.is_part()).map(|run| (run.job_id, run.scheduled_at)));
     let mut families: BTreeMap<FamilyId, Vec<(RunId, Run)>> = BTreeMap::new();
@@ -81,7 +89,11 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
             }
         }
         occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || runs.iter().any(|(_, run)| run.job_id == it.job_id));
-        Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() }
+        let mut family = Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() };
+        if !repaired.is_empty() && family.is_stray(edges) {
+            family.occurrences.retain(|it| !repaired.contains(&(it.job_id, it.due_at)));
+        }
+        family
     };
     families.into_iter().map(family).collect()
 }
@@ -175,7 +187,7 @@ impl<'a> Line<'a> {
     }
 
     /// The line with the highest rank gives the result: an open one, the last that has started, the fire itself, or the first repair.
-    fn rank(&self) -> (u8, Option<i64>, Option<u32>) {
+    fn rank(&self) -> (u8, Option<i64>, bool, Option<u32>) {
         let repairs = self.runs.iter().filter(|run| is_repair(run));
         let repaired_at =
             repairs.filter_map(|run| run.flow.as_ref().map(|place| place.released_at).or(run.decided_at).or(run.finished_at)).max();
@@ -189,8 +201,10 @@ impl<'a> Line<'a> {
             () => 2,
         };
         let order = repaired_at.map(|at| if class == 0 { -at.0 } else { at.0 });
+        // A worker may report a run after its time was recorded as unknown.
+        let is_known = any(|run| run.reason != Some(Reason::Unknown));
         // A retry begins a line of its own if its job has got `fan_out` meanwhile.
-        (class, order, self.runs.iter().map(|run| run.attempt).max())
+        (class, order, is_known, self.runs.iter().map(|run| run.attempt).max())
     }
 
     fn verdict(&self, run: &Run) -> Verdict {
