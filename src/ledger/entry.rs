@@ -63,7 +63,8 @@ impl Command {
                 | OccurrenceCommand::Remind { .. }
                 | OccurrenceCommand::Overdue { .. }
                 | OccurrenceCommand::NewestDone(_)
-                | OccurrenceCommand::Lost { .. },
+                | OccurrenceCommand::Lost { .. }
+                | OccurrenceCommand::Gaps { .. },
             ) => OCCURRENCES,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
             Command::Tell(

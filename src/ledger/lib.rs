@@ -60,6 +60,6 @@ pub use apply::hold::Restored;
 pub use apply::import::SettingsOrigin;
 pub use apply::occurrences::selection::Selection;
 pub use calendars::Calendars;
-pub use command::{LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
 pub use occurrences::{Awaited, Detail, Healths, Needed, Remark};
 pub use state::SettingsMap;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{
-    Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive,
+    Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive, Gap,
     Group, Import, Imported, Lane, Ledger, LostWork, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply,
     Request, Skip, WaitingFate, Write, decode_entry, encode_entry,
 };
@@ -329,12 +329,16 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         repair(2, RepairAction::RepeatFrom(job)),
         repair(3, RepairAction::RepeatOnly(job)),
         repair(4, RepairAction::Resume { from: Some(job) }),
-        OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { due: Some(at), verdict: Some(verdict) })]),
+        OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { asked_for: at, due: Some(at), verdict: Some(verdict) })]),
         OccurrenceCommand::NewestDone(vec![(job, Some(at))]),
         OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
         OccurrenceCommand::Remind { at, jobs: vec![job] },
         OccurrenceCommand::Overdue { at, steps: vec![(run, 1)] },
         OccurrenceCommand::Lost { at, work: vec![lost], is_last: true },
+        OccurrenceCommand::Gaps {
+            at,
+            gaps: vec![Gap { fires: Skip { job, from: at - 1, to: at, count: 2, reason: Reason::Unknown }, newest_done: Some(at) }],
+        },
     ];
     [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).collect()
 }

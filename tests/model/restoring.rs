@@ -24,10 +24,19 @@ struct Rules {
     margin: bool,
     /// A6: the first watermark is the time of the backup.
     begins_at_backup: bool,
+    /// A5: a new ledger without a hold records the earlier fires that have no row.
+    fills_gaps: bool,
 }
 
-const ALL: Rules =
-    Rules { idle_on_hold: true, silent_on_hold: true, settings_first: true, mark_stays: true, margin: true, begins_at_backup: true };
+const ALL: Rules = Rules {
+    idle_on_hold: true,
+    silent_on_hold: true,
+    settings_first: true,
+    mark_stays: true,
+    margin: true,
+    begins_at_backup: true,
+    fills_gaps: true,
+};
 /// The backup is made at instant 0.
 const LAST: u8 = 4;
 const LOOK_AHEAD: u8 = 1;
@@ -84,6 +93,9 @@ impl Rules {
             (Step::StopOriginal, _) => world.is_original_stopped = true,
             (Step::Import, None) => {
                 let watermark = if world.has_mark && self.begins_at_backup { 0 } else { ahead };
+                if !world.has_mark && self.fills_gaps {
+                    world.unknown |= span(0, watermark) & !world.launched;
+                }
                 world.copy = Some(Ledger { watermark, resumed_after: (!world.has_mark).then_some(0) });
             }
             (Step::CopyDecides, Some(copy)) => {
@@ -129,7 +141,7 @@ impl Model for Rules {
             Property::always(WORKER_STAYS, |_, world: &World| world.is_original_stopped || !world.has_worker_moved),
             Property::always(INVITED, |_, world: &World| !world.is_worker_refused),
             Property::always(EXPLAINED, |_, world: &World| {
-                world.has_lost_ledger || world.copy.is_none_or(|copy| world.launched | world.unknown == span(0, copy.watermark))
+                world.copy.is_none_or(|copy| span(0, copy.watermark) & !(world.launched | world.unknown) == 0)
             }),
             Property::sometimes("the copy takes over", |_, world: &World| world.launched > 0 && world.has_worker_moved && !world.has_mark),
         ]
@@ -169,4 +181,9 @@ fn without_margin() {
 #[test]
 fn without_begins_at_backup() {
     breaks(Rules { begins_at_backup: false, ..ALL }, EXPLAINED);
+}
+
+#[test]
+fn without_fills_gaps() {
+    breaks(Rules { fills_gaps: false, ..ALL }, EXPLAINED);
 }

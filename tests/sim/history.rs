@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_ledger::{Change, Command, Definition, Imported, Reply, Written};
+use chrono_flow_ledger::{Change, Command, Definition, Imported, Ledger, Reply, Written};
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Job, JobId, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Job, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use crate::calendars::is_dated;
 use crate::clocks::DAY;
@@ -19,6 +19,8 @@ pub struct History {
     pub lost: BTreeSet<RunId>,
     /// Runs of a clock that was forgiven, with the instant up to which they still count.
     forgiven: BTreeMap<RunId, UnixMs>,
+    /// The first watermark.
+    pub begun_after: Option<UnixMs>,
 }
 
 /// A revision with its first and its last instant.
@@ -45,6 +47,7 @@ impl History {
             (Command::Import(import), Reply::Done) => {
                 self.imported.extend(import.jobs.iter().cloned());
                 let Some(begin) = import.begin else { return };
+                self.begun_after = Some(begin.watermark);
                 for of in std::mem::take(&mut self.imported) {
                     let job = job(of.id, of.revision, of.created_at, begin.watermark, &of.definition);
                     self.revisions.insert(of.id, vec![Term { job, from: begin.watermark, to: None }]);
@@ -85,6 +88,25 @@ impl History {
     /// Notes the creation time of a job, from which `@every` counts. A forgiven clock can change it.
     pub fn created(&mut self, job: JobId, at: UnixMs) {
         self.revisions.get_mut(&job).into_iter().flatten().for_each(|term| term.job.created_at = at);
+    }
+
+    /// Whether a row stands for fires from before this ledger (PROTOCOL A5).
+    pub fn is_gap(&self, run: &Run) -> bool {
+        run.reason == Some(Reason::Unknown) && Some(run.scheduled_at) <= self.begun_after
+    }
+
+    /// No ledger has decided the fires from `lost_after` to the first watermark. So each is in a gap.
+    pub fn check_gaps(&self, ledger: &Ledger, lost_after: UnixMs) {
+        let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
+        for job in jobs.filter(|job| job.spec.is_enabled && job.spec.calendar.is_none() && !is_dated(&job.spec.name)) {
+            let gaps = Vec::from_iter(self.rows.values().map(|(_, run)| run).filter(|run| run.job_id == job.id && self.is_gap(run)));
+            let fires = JobFires::of(&job).expect("a schedule that parses");
+            for at in fires.between(lost_after, self.begun_after.expect("it has begun")) {
+                let count =
+                    gaps.iter().filter(|gap| (gap.skipped_from.unwrap_or(gap.scheduled_at)..=gap.scheduled_at).contains(&at)).count();
+                check!(OutageIsRecorded, count == 1, "job {} at {} has {count} rows: {gaps:?}", job.id, at.since(DAY));
+            }
+        }
     }
 
     pub fn is_forgiven(&self, run: RunId) -> bool {
@@ -135,7 +157,7 @@ impl History {
         let expected = self.expected();
         let mut fates: BTreeMap<(JobId, UnixMs), u32> = BTreeMap::new();
         let is_its = |run: &&Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp) && !earlier.contains(&run.id);
-        let scheduled = self.rows.values().map(|(_, run)| run).filter(is_its).filter(|run| !is_dated(&run.job_name));
+        let scheduled = self.rows.values().map(|(_, run)| run).filter(is_its).filter(|run| !is_dated(&run.job_name) && !self.is_gap(run));
         for run in scheduled {
             if let Some(until) = self.forgiven.get(&run.id) {
                 let from = run.skipped_from.filter(|from| from <= until);

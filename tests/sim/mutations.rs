@@ -83,6 +83,7 @@ caught! {
     a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
     a5_decides_while_importing DecidesWhileImporting by NoDecisionDuringImport within 6 with LosesLedger;
     a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
+    a5_leaves_gaps LeavesGaps by OutageIsRecorded within 12 with LosesLedger;
     a5_begins_without_settings BeginsWithoutSettings by SettingsKept within 3 in restoring;
     a6_decides_on_hold DecidesOnHold by IdleOnHold within 3 in restoring;
     a6_admits_on_hold AdmitsOnHold by NoWorkerOnHold within 3 in restoring;

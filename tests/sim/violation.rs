@@ -34,6 +34,8 @@ pub enum Check {
     NoDecisionDuringImport,
     /// A new ledger has exactly the settings that the lost one had recorded (A5, F8).
     SettingsKept,
+    /// Each fire between a lost ledger and the new one has a row (A5).
+    OutageIsRecorded,
     /// A restored ledger launches no run that was due before its resume, and deletes no history until then (A6).
     IdleOnHold,
     /// No worker joins a ledger that is on hold (A6).

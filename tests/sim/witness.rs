@@ -54,6 +54,8 @@ pub struct Witness {
     pub last_starts: BTreeMap<JobId, u64>,
     /// Runs of earlier ledgers.
     pub earlier: BTreeSet<RunId>,
+    /// The last instant that the lost ledger can have decided.
+    lost_after: Option<UnixMs>,
     /// Only in histories with flows.
     pub oracle: Option<Oracle>,
     /// Only in histories with calendars.
@@ -84,6 +86,7 @@ impl Witness {
             oracle: old.oracle.map(Oracle::found_anew),
             calendars: old.calendars.map(calendars::Oracle::found_anew),
             last_starts: old.last_starts,
+            lost_after: old.ledger.has_begun().then(|| old.ledger.half().map_or(old.ledger.watermark(), |half| half.to)),
             earlier: old.earlier.into_iter().chain(rows).chain(old.ledger.open_runs().map(|run| run.id)).collect(),
             ..Witness::default()
         };
@@ -145,6 +148,10 @@ impl Witness {
             for (_, row) in self.ledger.unrecorded().rev().take_while(|(of, _)| *of == index) {
                 self.history.row(index, row);
             }
+        }
+        let has_inherited = before.health().is_heir() && !self.ledger.health().is_heir() && self.ledger.restored().is_none();
+        if let Some(lost_after) = self.lost_after.filter(|_| has_inherited && !self.were_clocks_wrong) {
+            self.history.check_gaps(&self.ledger, lost_after);
         }
         if let Some(oracle) = &mut self.oracle {
             oracle.entry(&before, &self.ledger, &commands, &replies, &effects);

@@ -79,7 +79,9 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<Unix
                 let deleted =
                     cut_at.filter(|cut_at| at <= *cut_at).map(|cut_at| format!("runs up to {cut_at} were deleted as old history"));
                 let unknown = past.unknown.iter().find(|(from, to)| (*from..=*to).contains(&at));
-                if let Some(cause) = deleted.or(unknown.map(|(from, to)| format!("a restore left the time from {from} to {to} unknown"))) {
+                if let Some(cause) =
+                    deleted.or(unknown.map(|(from, to)| format!("a restore or a lost ledger left the time from {from} to {to} unknown")))
+                {
                     return Err(history_unknown(at, &cause));
                 }
                 only == Only::Missing

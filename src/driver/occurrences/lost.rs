@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
+use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand};
 use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
 use chrono_flow_store::RunFilter;
 
@@ -18,12 +20,21 @@ const SKIPPED_MAX: u32 = 30_000;
 const TIMES_AT_ONCE: usize = 100;
 const WORK_PER_ENTRY_MAX: usize = 500;
 
-/// Hands that work to a new ledger, once. It waits for the end of a hold, so that workers can first report their runs.
+/// Hands that work to a new ledger, once. It waits until workers have had time to report their runs.
 pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let ledger = inner.shared.current();
-    if !ledger.health().is_heir() || ledger.health().is_recalling() || ledger.unknown_until().is_some() {
+    let Some(begun_after) = ledger.health().heir_after() else { return Ok(()) };
+    let now = inner.clock.wall();
+    // A first watermark that is further ahead comes from a wrong clock (PROTOCOL H4).
+    let is_early = (now - WORKERS_COME_MS..=inner.settings.staged_up_to(now)).contains(&begun_after);
+    if is_early || ledger.health().is_recalling() || ledger.unknown_until().is_some() {
         return Ok(());
     }
+    // A restored ledger begins at its backup, and decides the later fires itself.
+    if ledger.restored().is_none() && !mutation::is(Mutation::LeavesGaps) {
+        super::gaps::fill(inner, begun_after.min(now)).await?;
+    }
+    let ledger = inner.shared.current();
     let mut times = Reader::strict(inner).open_at_backup().await?;
     times.extend(Reader::strict(inner).lost_flows().await?);
     let failed = ledger.health().iter().filter_map(|(job, health)| Some((ledger.root_of(job), health.newest_failure()?.times.last)));

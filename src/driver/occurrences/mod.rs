@@ -2,8 +2,9 @@
 //!
 //! - `reader` collects all runs of an occurrence. `list` makes pages of them.
 //! - The leader gives the ledger what only the history knows: `needs` the occurrences that runs wait for, `recall` earlier troubles,
-//!   and `lost` the work that was open in a lost ledger.
+//!   `lost` the work that was open in a lost ledger, and `gaps` the fires of which that has left no record.
 
+mod gaps;
 pub mod list;
 mod lost;
 pub mod needs;

@@ -93,7 +93,8 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 async fn count(inner: &EngineState, compared_to: &mut Option<i32>, index: &mut DueIndex) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
-    if !ledger.has_begun() || ledger.unknown_until().is_some() || !has_changes_of(inner, &ledger).await {
+    let awaits_rows = ledger.unknown_until().is_some() || ledger.health().is_heir();
+    if !ledger.has_begun() || awaits_rows || !has_changes_of(inner, &ledger).await {
         return Ok(false);
     }
     let counted = inner.volatile.database.note(inner.store.due_up_to().await)?;

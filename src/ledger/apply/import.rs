@@ -84,7 +84,7 @@ impl Ledger {
             (self.next_job, self.watermark) = (begin.next_job, begin.watermark);
             if self.level() >= OCCURRENCES && !self.jobs.is_empty() {
                 self.work.health.is_recalling = true;
-                self.work.health.is_heir = true;
+                self.work.health.heir_after = Some(begin.watermark);
             }
         }
         self.last_change = turn.index;

@@ -17,7 +17,7 @@ use chrono_flow_model::{
 
 use super::packed::Definition;
 
-pub use occurrences::{LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
 pub use request::{Request, Unfit};
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at

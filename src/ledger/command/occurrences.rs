@@ -8,6 +8,7 @@ use crate::groups::Group;
 use crate::occurrences::Awaited;
 use chrono_flow_model::{JobHealth, JobId, Run, RunId, UnixMs, Values, Verdict};
 
+use super::Skip;
 use super::request::Request;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -38,6 +39,18 @@ pub enum OccurrenceCommand {
         work: Vec<LostWork>,
         is_last: bool,
     },
+    /// Fires from before this ledger that have no run on record (PROTOCOL A5).
+    Gaps {
+        at: UnixMs,
+        gaps: Vec<Gap>,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Gap {
+    pub fires: Skip,
+    /// The newest time of the job that is done, if that is later than one of its gaps.
+    pub newest_done: Option<UnixMs>,
 }
 
 /// An occurrence whose result is unknown, or a failure whose retry was lost.

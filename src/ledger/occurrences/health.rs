@@ -20,8 +20,8 @@ pub struct Healths {
     doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.
     pub(crate) is_recalling: bool,
-    /// A lost ledger may have told those troubles. Ends when this one has taken in the work which that one had open.
-    pub(crate) is_heir: bool,
+    /// The first watermark, if a lost ledger may have told those troubles. Ends when this one has taken in the work which that one had open.
+    pub(crate) heir_after: Option<UnixMs>,
 }
 
 impl Healths {
@@ -39,7 +39,16 @@ impl Healths {
     }
 
     pub fn is_heir(&self) -> bool {
-        self.is_heir
+        self.heir_after.is_some()
+    }
+
+    pub fn heir_after(&self) -> Option<UnixMs> {
+        self.heir_after
+    }
+
+    /// Whether this is the newest time that is done. Only an heir is sure to know.
+    pub(crate) fn is_newest_done(&self, job: JobId, due: UnixMs) -> bool {
+        self.ahead.get(&job) == Some(&due)
     }
 
     pub fn failures(&self, job: JobId) -> u32 {
@@ -99,7 +108,7 @@ impl Healths {
     }
 
     fn is_ahead(&self, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
-        self.is_recalling || self.is_heir || oldest_open.is_some_and(|open| open < done)
+        self.is_recalling || self.is_heir() || oldest_open.is_some_and(|open| open < done)
     }
 
     /// Takes over a trouble from the past, unless a later success has ended it. Returns whether it is new to the ledger.

@@ -52,7 +52,7 @@ pub enum Cause {
     NotNeeded,
     /// Somebody did the work by hand, and recorded that.
     MarkedDone,
-    /// The server was restored from an earlier backup.
+    /// The server was restored from an earlier backup, or has lost its ledger.
     Restored,
     /// The history lacks some of its steps.
     NoRecord,
@@ -130,7 +130,7 @@ impl Cause {
             Cause::Upstream => "did not run, because an earlier step was not done",
             Cause::NotNeeded => "was not needed",
             Cause::MarkedDone => "was marked as done by hand",
-            Cause::Restored => "may or may not have run, because the server was restored from an earlier backup",
+            Cause::Restored => "may or may not have run, because the server was restored from an earlier backup, or has lost its ledger",
             Cause::NoRecord => "has no record of some of its work",
         }
     }

@@ -65,7 +65,9 @@ fn skipped(run: &Run) -> String {
         // The row does not tell an outage from a bad clock or from `--max-unrecorded`.
         (Some(Reason::Missed), None) => "It was missed, because the scheduler was down or could not start runs when it was due.".to_owned(),
         (Some(Reason::NoWorker), Some(cause)) => format!("It was skipped, because {}: {cause}.", because(Reason::NoWorker)),
-        (Some(Reason::Unknown), _) => "It is unknown whether it ran, because the server was restored from an earlier backup.".to_owned(),
+        (Some(Reason::Unknown), _) => {
+            "It is unknown whether it ran, because the server was restored from an earlier backup, or has lost its ledger.".to_owned()
+        }
         (Some(Reason::FlowLost), _) => "It is unknown whether it ran, because the record of its flow is lost.".to_owned(),
         (Some(Reason::Requested), None) => "It was skipped, because somebody asked to skip it.".to_owned(),
         (Some(reason @ (Reason::Overlap | Reason::Paused)), _) => format!("It was skipped, because {}.", because(reason)),
@@ -110,7 +112,7 @@ pub fn because(reason: Reason) -> &'static str {
         Reason::Deleted => "the job was deleted",
         Reason::Revoked => "the job was paused or deleted",
         Reason::NoWorker => "no worker could take it",
-        Reason::Unknown => "the server was restored from an earlier backup, so it may have run",
+        Reason::Unknown => "the server was restored from an earlier backup, or has lost its ledger, so it may have run",
         Reason::Quarantined => "its workers died several times",
         Reason::Upstream => "a parent did not end as `after` demands",
         Reason::Halted => "more than `failures_max` other parts had failed",

@@ -177,7 +177,7 @@ pub enum Reason {
     NoWorker,
     /// Its workers died several times while it was running, so there are no more retries.
     Quarantined,
-    /// It was due between a backup and the resume of the restored server. The original server may have run it.
+    /// It was due between a backup and the resume of the restored server, or a lost ledger has left no record of it. It may have run.
     Unknown,
     /// A parent did not end as its edge in `after` demands.
     Upstream,

@@ -86,7 +86,8 @@ impl JobFires {
         JobFires { source: Source::Never, after: UnixMs::MIN - 1, last: UnixMs::MAX }
     }
 
-    pub(super) fn once(at: UnixMs) -> JobFires {
+    #[doc(hidden)]
+    pub fn once(at: UnixMs) -> JobFires {
         JobFires { source: Source::Once(at), after: at - 1, last: at }
     }
 

@@ -100,6 +100,8 @@ pub enum Mutation {
     PositionNotCompared,
     /// PROTOCOL F8: a new ledger begins without the settings of the database.
     BeginsWithoutSettings,
+    /// PROTOCOL A5: the fires between a lost ledger and the new one get no row.
+    LeavesGaps,
     /// PROTOCOL F8: the seal of the whole set is not checked, so an old row counts again.
     SetNotSealed,
     /// PROTOCOL G1: the others listen to a voter with a wiped disk.

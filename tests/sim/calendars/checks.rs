@@ -78,7 +78,7 @@ impl Sim {
         check_eq!(BackfillRunsOnce, overlooked, None, "`only: missing` repeats a run");
         // After a forgiven clock, an instant can have two rows.
         for (job, fires) in oracle.fires.iter().filter(|_| ledger.forgiven().is_none()) {
-            let rows = witness.history.rows.values().map(|(_, row)| row).filter(|row| row.job_id == *job);
+            let rows = witness.history.rows.values().map(|(_, row)| row).filter(|row| row.job_id == *job && !witness.history.is_gap(row));
             let rows = rows.filter(|row| matches!(row.trigger, Trigger::Schedule | Trigger::CatchUp) && !witness.earlier.contains(&row.id));
             let spans = rows.map(|row| (row.skipped_from.unwrap_or(row.scheduled_at), row.scheduled_at, row.skipped_count.unwrap_or(1)));
             let recorded = sorted(spans.flat_map(|(from, to, count)| fires.of_row(from, to, count)));

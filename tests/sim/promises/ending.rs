@@ -155,6 +155,7 @@ impl Sim {
             story.gaps.push(row.skipped_from.unwrap_or(row.scheduled_at).0..=row.scheduled_at.0);
         }
         story.gaps.extend(self.witness.earlier.last().map(|run| Ms::MIN..=run.instant().0));
+        story.outage_end = history.begun_after.map(|at| at.0);
         // These times are still to come, or have come twice (PROTOCOL H4, H5).
         story.gaps.extend(self.witness.were_clocks_wrong.then_some(Ms::MIN..=Ms::MAX - 1));
     }

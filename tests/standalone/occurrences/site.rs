@@ -90,9 +90,14 @@ impl Site {
 
     /// Replaces the server by one that has only the database. A backup waits until that has all runs that have ended.
     pub fn lose_ledger(&mut self) {
+        self.lose_ledger_until(0);
+    }
+
+    pub fn lose_ledger_until(&mut self, back_at: i64) {
         self.client().ok("backup file");
         self.server.kill();
         self.server.wait_exit();
+        wait_until_ms(back_at);
         fs::remove_dir_all(self.place.path("data/raft")).unwrap();
         self.start_again();
     }

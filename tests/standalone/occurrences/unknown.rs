@@ -163,3 +163,70 @@ fn a_time_between_the_backup_and_the_resume_is_told() {
     site.ask("mark-done", "bill", due, json!({"reason": "the original has run it"}), 202);
     site.hears("ops", &["bill recovery"]);
 }
+
+#[test]
+fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
+    let mut site = Site::new(
+        "{name: a/bill, notify: {to: [ops]}}
+         {name: a/pay, after: [a/bill], notify: {to: [team]}}
+         {name: b/sync, notify: {to: [ops]}}
+         {name: c/quiet, notify: {to: [ops]}}
+         {name: never}
+         {name: d/report, needs: [{job: never}], notify: {to: [ops]}}
+         {name: off/sync, notify: {to: [ops]}}",
+    );
+    site.pause("off");
+    let quiet = site.fire_to("c/quiet", "done");
+    let waited = site.fire("d/report");
+    let due = (now_ms() / 1_000 + 4) * 1_000;
+    for (job, times) in [("a/bill", &[due][..]), ("b/sync", &[due, due + 1_000]), ("off/sync", &[due])] {
+        site.patch(job, json!({"schedule": Vec::from_iter(times.iter().map(|at| schedule_for(*at))).join("; ")}));
+    }
+    site.lose_ledger_until(due + 1_001);
+
+    site.hears("ops", &["a/bill missed", "b/sync missed", "d/report missed"]);
+    site.hears("team", &["a/pay missed"]);
+    for (job, due) in [("a/bill", due), ("a/pay", due), ("b/sync", due + 1_000), ("d/report", waited)] {
+        site.ends(job, due, "unknown restored");
+        assert_eq!(site.started(job), NEVER);
+    }
+    ["a/bill", "b/sync", "d/report"].into_iter().for_each(|job| site.has_metric(job, "overdue", 1));
+    assert_eq!(site.occurrence("b/sync", due + 1_000)["count"], 2);
+    assert_eq!((site.history("c/quiet").len(), site.done("c/quiet")), (1, vec![quiet]));
+    assert_has(site.why("a/bill", due), "lost its ledger");
+
+    assert_eq!(site.ask_backfill("b/sync", &[due], json!({"only": "missing"}), 409)["code"], "history_unknown");
+    site.backfill("b/sync", &[due, due + 1_000], "all");
+    site.hears("ops", &["b/sync recovery"]);
+    site.client().ok("run repeat a/bill --wait");
+    site.hears("ops", &["a/bill recovery"]);
+    assert_eq!(site.done("a/pay"), [due]);
+}
+
+#[test]
+fn a_step_that_has_outlived_its_flow_is_repeated_with_the_whole_flow() {
+    let mut site = Site::new(
+        "{name: bill, time_zone: Pacific/Kiritimati, env: {NOTE: $CHRONO_FLOW_DATE}}
+         {name: pay, after: [bill], time_zone: Pacific/Pago_Pago, env: {NOTE: $CHRONO_FLOW_DATE}}
+         {name: check, after: [bill]}
+         {name: mail, after: [pay, check]}",
+    );
+    site.set("pay", "hold");
+    site.set("check", "fail");
+    let due = site.run("bill");
+    site.wait_starts("pay", 1);
+    site.ends("check", due, "failed");
+    site.lose_ledger();
+    site.clear("pay", "hold");
+    site.ends("pay", due, "failed lost");
+
+    assert_eq!(site.ask("mark-done", "pay", due, json!({"reason": "seen"}), 409)["code"], "history_unknown");
+    assert_eq!(site.ask("repeat", "pay", due, json!({}), 202)["occurrence"]["job_name"], "bill");
+    site.ends("bill", due, "failed");
+    assert_eq!((site.started("bill").len(), site.started("mail")), (2, NEVER.into()));
+    site.ends("pay", due, "done");
+    assert_eq!(site.history("pay").len(), 1);
+    let days = Vec::from_iter(site.notes("pay").into_iter().chain(site.notes("bill")));
+    assert_eq!(days, [days[0].as_str(); 3]);
+    assert!(days[0].starts_with("20"));
+}

@@ -201,6 +201,14 @@ impl<'a> Checks<'a> {
             let proof = if truth.is_on_record(due) { Proof::Last } else { Proof::By(Ms::MAX) };
             return self.demand(self.is_green(job, due, proof), GreenMeansDone, work, "it is shown as done, and is not");
         }
+        if shown.result == "unknown" && Some(due) <= truth.story.outage_end {
+            let is_in_folder = truth.specs(truth.root(job)).chain(truth.specs(job)).any(|spec| spec["name"].to_string().contains('/'));
+            let may_be_paused = is_in_folder && truth.is_asked(&[Ask::PauseFolder], job, due);
+            if !may_be_paused {
+                self.demand_told(work, "missed", due - AHEAD_MS..=Ms::MAX, "a fire of the outage was not told");
+            }
+            return;
+        }
         self.demand(!["open", "unknown"].contains(&&*shown.result), OneAnswer, work, "work that has ended has no result");
         if !shown.is_repaired && !shown.is_range {
             let has_failed = covered().any(|step| truth.failed_at(step, due).is_some());

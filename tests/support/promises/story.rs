@@ -27,6 +27,8 @@ pub struct Story {
     pub looks: Vec<Look>,
     /// The due times whose records an operator has given up, as by a restore. For these, only a false success is a finding.
     pub gaps: Vec<RangeInclusive<Ms>>,
+    /// Jobs fire again after this time, if all controllers have lost their disks.
+    pub outage_end: Option<Ms>,
 }
 
 #[derive(Debug)]

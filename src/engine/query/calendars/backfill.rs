@@ -8,7 +8,8 @@ use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
 use chrono_flow_model::{Backfill, BackfillState, Job, Only, UnixMs};
 
-const REACH_MS: i64 = (MOVE_DAYS_MAX as i64 + 2) * DAY_MS;
+/// A calendar moves no fire further than this.
+pub const REACH_MS: i64 = (MOVE_DAYS_MAX as i64 + 2) * DAY_MS;
 
 /// The instants in `span`, by this revision of a job and by its calendar after `as_of`. A fire that has moved stays where it is.
 pub fn instants(ledger: &Ledger, job: &Job, as_of: UnixMs, asked_at: UnixMs, span: Range<UnixMs>) -> impl Iterator<Item = Due> + use<> {

@@ -102,9 +102,13 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     let job = row.job_id;
     let due = row.scheduled_at;
     let verdict = if row.is_part() { Verdict::of_stray_part(&row) } else { Verdict::of_run(&row) };
-    // Nothing would have run in a pause, and no success could end the alarm.
-    if verdict.cause == Some(Cause::Restored) && ledger.jobs.get(&job).is_some_and(|job| ledger.is_paused(job, at)) {
-        return;
+    if verdict.cause == Some(Cause::Restored) {
+        // Nothing would have run in a pause, and no success could end the alarm.
+        let is_paused = ledger.jobs.get(&job).is_some_and(|job| ledger.is_paused(job, at));
+        let is_reported = row.skipped_count.is_none() && (ledger.is_open_at(job, due) || ledger.health().is_newest_done(job, due));
+        if is_paused || is_reported {
+            return;
+        }
     }
     // The backfill of a lost ledger has no id.
     let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
-use crate::command::LostWork;
+use crate::command::{Gap, LostWork};
 use crate::occurrences::{Alarm, Detail, Remark, Report};
 use crate::state::{Ledger, blank};
 use chrono_flow_model::{Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict};
@@ -106,7 +106,7 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
         let failures = health.failures();
         let is_own = |newest: &Undone| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none());
         let own = health.newest_failure().copied().filter(is_own);
-        if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir {
+        if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir() {
             continue;
         }
         // The lost ledger has probably told it. So the recovery is sent, and so is the next failure.
@@ -122,7 +122,7 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
 
 /// Judges the occurrences whose ends no ledger will see.
 pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, lost: Vec<LostWork>, is_last: bool) {
-    if !ledger.health().is_heir {
+    if !ledger.health().is_heir() {
         return;
     }
     for LostWork { run, verdict, is_manual, is_partial, is_overtaken } in lost {
@@ -138,5 +138,18 @@ pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs,
         let source = if job == root { run.id } else { RunId(uuid::Uuid::nil()) };
         judge(ledger, turn, &Work { source, origin, root, blame, is_manual, is_partial, ..Work::of(Arc::new(run), verdict, at) });
     }
-    ledger.work.health.is_heir = !is_last;
+    ledger.work.health.heir_after.take_if(|_| is_last);
+}
+
+/// Records fires as unknown, which judges them.
+pub(super) fn from_gaps(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, gaps: &[Gap]) {
+    if !ledger.health().is_heir() {
+        return;
+    }
+    for Gap { fires, newest_done } in gaps {
+        for job in ledger.later_steps(fires.job).into_iter().chain([fires.job]) {
+            ledger.work.health.keep_order(job, *newest_done, None);
+        }
+        ledger.decide_skip(turn, fires, at);
+    }
 }
