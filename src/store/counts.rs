@@ -45,7 +45,7 @@ impl Counts {
         let is_retry = run.retry_of.is_some();
         for (step, count) in record.fires.iter().filter(|_| !is_backfill && flow.is_none_or(|flow| flow.step == 0)) {
             let count = i64::try_from(*count).unwrap_or(i64::MAX);
-            for scope in Scope::of_job(run.job_id, &run.job_name) {
+            for scope in Scope::of_job(run.job_id, record.due_as.as_ref().unwrap_or(&run.job_name)) {
                 let fates = self.fates.entry((scope.key(), *step)).or_default();
                 fates.count(run.state, is_retry, count);
                 before.into_iter().for_each(|before| fates.count(before, is_retry, -count));

@@ -107,12 +107,14 @@ pub struct RunRecord {
     pub run: Run,
     /// How many scheduled runs the row represents, by five-minute step (`model::fates`). Empty for manual runs.
     pub fires: Vec<(i32, u64)>,
+    /// The name under which they were due, if the row has a later one. They count for the folders of that name.
+    pub due_as: Option<String>,
 }
 
 impl RunRecord {
     /// A row that represents no scheduled run.
     pub fn new(ledger_index: u64, run: Run) -> RunRecord {
-        RunRecord { ledger_index, run, fires: Vec::new() }
+        RunRecord { ledger_index, run, fires: Vec::new(), due_as: None }
     }
 }
 

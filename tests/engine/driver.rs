@@ -408,7 +408,7 @@ async fn the_older_row_of_a_restored_backup_does_not_return_to_the_ledger() {
     let ledger = controller.shared.ledger();
     let at = ledger.recorded_up_to(Lane::Runs);
     let run = Run { state: RunState::Lost, output_bytes: 0, output_missing: None, ..controller.store.run(id).await.unwrap().unwrap() };
-    let batch = RecordBatch { runs: vec![RunRecord { ledger_index: at + 1, run, fires: Vec::new() }], ..RecordBatch::default() };
+    let batch = RecordBatch { runs: vec![RunRecord::new(at + 1, run)], ..RecordBatch::default() };
     controller.store.record_runs(Step { ledger: ledger.number(), from: at, to: at }, batch).await.unwrap();
     controller.engine.open_session(request(session, 0)).await.unwrap();
     until("the ledger still waits", || controller.shared.ledger().missing_outputs().count() == 0).await;

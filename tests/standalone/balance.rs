@@ -69,3 +69,23 @@ fn the_number_of_due_and_of_recorded_runs_is_the_same() {
         assert!(total[state].as_i64().unwrap() > 0, "{state}: {total}");
     }
 }
+
+#[test]
+fn runs_that_wait_while_their_job_moves_count_for_the_folder_in_which_they_were_due() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let command = "until test -e go; do sleep 0.05; done";
+    let job = api.create(json!({"name": "old/sync", "schedule": "* * * * * *", "command": command, "overlap": "queue_all"}));
+    wait_until_ms(now_ms() + 6_000);
+    let moved = api.patch(&job, json!({"name": "new/sync"}));
+    wait_until_ms(crate::api::instant_ms(&moved["effective_from"]) + 2_000);
+    std::fs::write(place.path("go"), "").unwrap();
+    let paused = api.patch(&job, json!({"is_enabled": false}));
+    eventually("all due runs are counted", || {
+        (api.get("/fates").expect(200)["counted_to"].as_str() > paused["effective_from"].as_str()).then_some(())
+    });
+    for scope in ["?folder=old", "?folder=new"] {
+        eventually(&format!("{scope} is balanced"), || Some(counts(&api, scope)).filter(|(due, recorded, _)| *due >= 2 && due == recorded));
+    }
+}

@@ -15,7 +15,7 @@ use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::{JobId, Revision, Run, RunState, Unexplained, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{PastRevision, RunFilter};
+use chrono_flow_store::{PastRevision, RunFilter, RunRecord};
 
 /// How long after its instant a run is counted.
 const LAG_MS: i64 = 3_000;
@@ -37,18 +37,38 @@ const COMPARED_STEPS: i32 = 12;
 const JOBS_MAX: u32 = 100;
 const RUNS_MAX: u32 = 5_000;
 const PAST_MAX: u32 = 1_000;
+/// A run that starts later than this has waited. The revision of its fire is sought among this many.
+const STAGED_MS: i64 = 1_000;
+const REVISIONS_MAX: u32 = 20;
 /// How many instants the log names.
 const NAMED_MAX: usize = 5;
 
-/// How many scheduled runs a row represents, by five-minute step.
-pub async fn stood_for(inner: &EngineState, run: &Run) -> Vec<(i32, u64)> {
-    let ledger = inner.shared.current();
+/// Adds the scheduled runs that a row represents.
+pub async fn with_fires(inner: &EngineState, record: RunRecord) -> RunRecord {
+    let (ledger, run) = (inner.shared.current(), &record.run);
     if !ledger.is_of_schedule(run) {
-        return Vec::new();
+        return record;
     }
     let is_one = run.skipped_from.is_none_or(|from| step_of(from) == step_of(run.scheduled_at));
     let job = if is_one { None } else { version(inner, &ledger, run).await };
-    due::stood_for(run, job.and_then(|job| JobFires::of(&job).ok()).as_ref())
+    let fires = due::stood_for(run, job.and_then(|job| JobFires::of(&job).ok()).as_ref());
+    RunRecord { fires, due_as: earlier_name(inner, &ledger, run).await, ..record }
+}
+
+/// The name of a job at the due time of a run that has waited through a rename (PROTOCOL B6).
+async fn earlier_name(inner: &EngineState, ledger: &Ledger, run: &Run) -> Option<String> {
+    let current = ledger.packed_job(run.job_id).map(|job| job.head());
+    if run.job_revision == 1 || current.is_some_and(|job| job.effective_from < run.scheduled_at) {
+        return None;
+    }
+    // A run that started in time with a revision that is replaced by now was staged before that edit.
+    let is_in_time = run.started_at.is_some_and(|at| at.since(run.scheduled_at) <= STAGED_MS);
+    if is_in_time && current.is_none_or(|job| job.revision > run.job_revision) {
+        return None;
+    }
+    let revisions = inner.store.revisions(run.job_id, Some(run.job_revision.saturating_add(1)), REVISIONS_MAX).await.ok()?;
+    let in_force = revisions.iter().find(|old| old.effective_from < run.scheduled_at)?;
+    Some(due::read(in_force)?.spec.name.into())
 }
 
 /// The revision of the job that the run used.

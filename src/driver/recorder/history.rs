@@ -21,7 +21,7 @@ use chrono_flow_platform::telemetry::metrics;
 use chrono_flow_rpc::services::wire::OUTPUT_PAGE_BYTES_MAX;
 use chrono_flow_store::{OutputRecord, RecordBatch, RunRecord, Step};
 
-use super::balance::stood_for;
+use super::balance::with_fires;
 use super::revisions::write_anew;
 
 /// Maximum number of rows in one transaction. Its fixed cost is that of about 300 rows.
@@ -115,8 +115,7 @@ impl Written {
             output_bytes += run.parameters.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
             batch.output.extend(pages);
             self.runs.push(run.id);
-            let fires = stood_for(inner, &run).await;
-            batch.runs.push(RunRecord { ledger_index: index, run, fires });
+            batch.runs.push(with_fires(inner, RunRecord::new(index, run)).await);
             last = index;
         }
         // An entry counts only when its last row is written.

@@ -27,7 +27,7 @@ pub fn rows(opened: &Opened, at: UnixMs) -> Vec<RunRecord> {
         let mut run = Run { job_name, job_revision, attempt, retry_of, ..Run::blank(id, job, trigger, due, RunState::Skipped) };
         run.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), at));
         let fire = matches!(trigger, Trigger::Schedule | Trigger::CatchUp).then_some((step_of(due), 1));
-        RunRecord { ledger_index: 0, run, fires: Vec::from_iter(fire) }
+        RunRecord { fires: Vec::from_iter(fire), ..RunRecord::new(0, run) }
     };
     listed.into_iter().flatten().map(row).collect()
 }
