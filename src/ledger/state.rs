@@ -325,7 +325,8 @@ impl Ledger {
         self.paused_by(name).map(|pause| pause.until.unwrap_or(UnixMs::MAX))
     }
     /// Whether a job or one of its folders is paused at this time.
-    pub(super) fn is_paused(&self, job: &PackedJob, at: UnixMs) -> bool {
+    #[doc(hidden)]
+    pub fn is_paused(&self, job: &PackedJob, at: UnixMs) -> bool {
         !job.head().is_enabled || self.paused_until(job.head().name).is_some_and(|until| at < until)
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {

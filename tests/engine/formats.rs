@@ -10,8 +10,8 @@ use chrono_flow_ledger::{
 };
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
-    Cause, ClusterTrouble, Event, FanOut, JobHealth, JobId, JobSpec, OccurrenceResult, OnWorkerLost, Origin, Reason, RunId, SessionId,
-    Times, Trigger, Undone, UnixMs, Verdict, WorkerId,
+    Cause, ClusterTrouble, Event, FanOut, JobHealth, JobId, JobSpec, Move, OccurrenceResult, OnWorkerLost, Origin, Reason, RunId,
+    SessionId, Times, Trigger, Undone, UnixMs, Verdict, WorkerId,
 };
 use uuid::Uuid;
 
@@ -324,6 +324,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         }))
     };
     let lost = LostWork { run: ledger.run(run).unwrap(), verdict, is_manual: false, is_partial: true, is_overtaken: false };
+    let fires = Skip { job, from: at - 1, to: at, count: 2, reason: Reason::Unknown };
     let commands = [
         repair(1, RepairAction::MarkDone { job, note: "n".into(), values: values.clone() }),
         repair(2, RepairAction::RepeatFrom(job)),
@@ -337,7 +338,11 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         OccurrenceCommand::Lost { at, work: vec![lost], is_last: true },
         OccurrenceCommand::Gaps {
             at,
-            gaps: vec![Gap { fires: Skip { job, from: at - 1, to: at, count: 2, reason: Reason::Unknown }, newest_done: Some(at) }],
+            gaps: vec![
+                Gap::Unknown { fires, newest_done: Some(at) },
+                Gap::LeftOut(fires, "c".into()),
+                Gap::Moved(Move { job_id: job, job_name: "n".into(), from: at, to: at + 1, cause: "c".into() }),
+            ],
         },
     ];
     [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).collect()

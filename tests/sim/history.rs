@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{Change, Command, Definition, Imported, Ledger, Reply, Written};
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Job, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Job, JobId, JobSpec, Run, RunId, RunState, Trigger, UnixMs};
 
 use crate::calendars::is_dated;
 use crate::clocks::DAY;
@@ -92,19 +92,21 @@ impl History {
 
     /// Whether a row stands for fires from before this ledger (PROTOCOL A5).
     pub fn is_gap(&self, run: &Run) -> bool {
-        run.reason == Some(Reason::Unknown) && Some(run.scheduled_at) <= self.begun_after
+        run.state == RunState::Skipped && run.trigger == Trigger::Schedule && Some(run.scheduled_at) <= self.begun_after
     }
 
     /// No ledger has decided the fires from `lost_after` to the first watermark. So each is in a gap.
     pub fn check_gaps(&self, ledger: &Ledger, lost_after: UnixMs) {
         let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
-        for job in jobs.filter(|job| job.spec.is_enabled && job.spec.calendar.is_none() && !is_dated(&job.spec.name)) {
-            let gaps = Vec::from_iter(self.rows.values().map(|(_, run)| run).filter(|run| run.job_id == job.id && self.is_gap(run)));
+        let is_plain = |spec: &JobSpec| spec.calendar.is_none() && spec.business_days.is_empty() && !is_dated(&spec.name);
+        for job in jobs.filter(|job| job.spec.is_enabled && is_plain(&job.spec)) {
+            let rows = Vec::from_iter(self.rows.values().map(|(_, run)| run).filter(|run| run.job_id == job.id));
             let fires = JobFires::of(&job).expect("a schedule that parses");
             for at in fires.between(lost_after, self.begun_after.expect("it has begun")) {
-                let count =
-                    gaps.iter().filter(|gap| (gap.skipped_from.unwrap_or(gap.scheduled_at)..=gap.scheduled_at).contains(&at)).count();
-                check!(OutageIsRecorded, count == 1, "job {} at {} has {count} rows: {gaps:?}", job.id, at.since(DAY));
+                let covering = rows.iter().filter(|run| (run.skipped_from.unwrap_or(run.scheduled_at)..=run.scheduled_at).contains(&at));
+                let (gaps, repairs): (Vec<&Run>, Vec<&Run>) = covering.partition(|run| self.is_gap(run));
+                let is_repaired = !repairs.is_empty() || ledger.is_open_at(job.id, at);
+                check!(OutageIsRecorded, gaps.len() == 1 || gaps.is_empty() && is_repaired, "job {} at {at} has {gaps:?}", job.id);
             }
         }
     }

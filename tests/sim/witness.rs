@@ -125,7 +125,7 @@ impl Witness {
                 self.closed.insert(*session);
             }
             if let (Command::Write(write), Reply::Written(written)) = (command, reply) {
-                self.check_taken_back(write, written.job);
+                self.check_taken_back(&before, write, written.job);
                 let is_past = write.change.may_fire() && written.is_changed && written.effective_from < write.at;
                 // The reply to a repeated request describes the earlier result.
                 check!(
@@ -218,7 +218,7 @@ impl Witness {
     }
 
     /// A pause or a deletion takes back all possible runs (PROTOCOL B5).
-    fn check_taken_back(&self, write: &Write, job: JobId) {
+    fn check_taken_back(&self, before: &Ledger, write: &Write, job: JobId) {
         let is_deleted = !self.ledger.has_job(job);
         if write.change.may_fire() || self.ledger.packed_job(job).is_some_and(|job| job.head().is_enabled) {
             return;
@@ -226,7 +226,14 @@ impl Witness {
         let mut waiting = self.ledger.waiting_of(job).filter(|fire| is_deleted || fire.trigger != Trigger::Manual);
         check!(PauseTakesBack, waiting.next().is_none(), "a fire of job {job} waits, and the job is paused or deleted");
         let mut left = self.ledger.open_runs_of(job).filter(|run| (is_deleted || !run.is_by_hand) && run.recalled.is_none());
-        check_eq!(PauseTakesBack, left.find(|run| !self.ledger.is_spread(run.id)), None, "a run of a paused or deleted job is left alone");
+        // A worker may bring the run of a lost ledger later in the same entry.
+        let is_brought = |run: &OpenRun| self.earlier.contains(&run.id) && !before.has_run(run.id);
+        check_eq!(
+            PauseTakesBack,
+            left.find(|run| !self.ledger.is_spread(run.id) && !is_brought(run)),
+            None,
+            "a run of a paused or deleted job is left alone"
+        );
     }
 
     fn check_ledger(&self, effects: &[Effect]) {

@@ -44,13 +44,23 @@ impl Reader<'_> {
         let mut found = Vec::new();
         for job in jobs {
             let mut runs: Vec<Run> = self.inner.store.runs(&filter_of(Some(job.id)), None, RUNS_MAX).await?;
+            // The parts of one fan-out can fill the page.
             let oldest = runs.last().filter(|_| runs.len() >= RUNS_MAX as usize).map_or(cut_at, |run| run.scheduled_at.max(cut_at));
-            runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
-            let skips = gaps::find(&self.ledger, &job, (oldest, to), &runs);
-            if let Some(first) = skips.first() {
-                let newest_done = self.newest_done(job.id, Some(first.to)).await?.map(|it| it.due_at);
-                found.extend(skips.into_iter().map(|fires| Gap { fires, newest_done }));
+            if oldest > cut_at {
+                runs.extend(self.inner.store.runs_at(&[(job.id, oldest)], &[]).await?);
             }
+            runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
+            let mut gaps = gaps::find(&self.ledger, &job, (cut_at.max(oldest - 1), to), &runs);
+            let mut known = None;
+            for gap in &mut gaps {
+                if let Gap::Unknown { fires, newest_done } = gap {
+                    if known.is_none() {
+                        known = Some(self.newest_done(job.id, Some(fires.to)).await?.map(|it| it.due_at));
+                    }
+                    *newest_done = known.flatten();
+                }
+            }
+            found.extend(gaps);
         }
         Ok(found)
     }

@@ -37,8 +37,10 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let ledger = inner.shared.current();
     let mut times = Reader::strict(inner).open_at_backup().await?;
     times.extend(Reader::strict(inner).lost_flows().await?);
-    let failed = ledger.health().iter().filter_map(|(job, health)| Some((ledger.root_of(job), health.newest_failure()?.times.last)));
-    times.extend(failed);
+    // The message about these may have been lost with the ledger, or left to a retry.
+    for (job, health) in ledger.health().iter() {
+        times.extend(health.newest_failure().into_iter().chain(health.newest()).map(|it| (ledger.root_of(job), it.times.last)));
+    }
     let hand_in = |work: &[LostWork], is_last| {
         let lost = OccurrenceCommand::Lost { at: inner.clock.wall(), work: work.to_vec(), is_last };
         inner.proposer.propose(vec![Command::Occurrence(lost)])
@@ -101,7 +103,7 @@ impl Reader<'_> {
         for family in self.families_at(all).await? {
             let has_lost_retry = self.has_lost_retry(&family);
             let is_untold = |it: &&Occurrence| match it.result {
-                OccurrenceResult::Unknown => it.count == 1,
+                OccurrenceResult::Unknown => true,
                 result => has_lost_retry && result == OccurrenceResult::Failed,
             };
             for it in family.occurrences.iter().filter(is_untold) {
@@ -127,5 +129,6 @@ impl Reader<'_> {
 /// Stands in for the run of a step. It has the id of its root's.
 fn without_row(step: &Occurrence) -> Run {
     let blank = Run::blank(step.run_id, step.job_id, Trigger::After, step.due_at, RunState::Skipped);
-    Run { job_name: step.job_name.clone(), reason: Some(Reason::FlowLost), ..blank }
+    let skipped_count = step.first_due_at.map(|_| step.count);
+    Run { job_name: step.job_name.clone(), reason: Some(Reason::FlowLost), skipped_from: step.first_due_at, skipped_count, ..blank }
 }

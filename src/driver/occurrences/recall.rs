@@ -9,8 +9,9 @@ use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, OccurrenceCommand};
-use chrono_flow_model::{JobHealth, JobId, RunState};
+use chrono_flow_model::{Concern, JobHealth, JobId, Run, RunState, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_store::RunFilter;
 
 use super::reader::Reader;
 
@@ -19,6 +20,8 @@ const POLL: Duration = Duration::from_millis(250);
 const JOBS_MAX: u32 = 100;
 /// The failures in a row are counted among this many occurrences.
 const OCCURRENCES_MAX: usize = 1_000;
+/// Missed times are sought among this many runs that did not succeed.
+const RUNS_MAX: u32 = 30_000;
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let mut pace = Pace::new(&inner, &shutdown);
@@ -34,11 +37,17 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 }
 
 async fn supply(inner: &EngineState) -> anyhow::Result<()> {
+    let recall = |jobs, is_last| inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Recall { jobs, is_last })]);
     let mut after = inner.shared.current().health().is_recalling().then_some(JobId(0));
+    if after.is_some() && inner.shared.current().health().is_heir() {
+        for jobs in Vec::from_iter(Reader::strict(inner).undone_without_failure().await?).chunks(JOBS_MAX as usize) {
+            recall(Reader::strict(inner).healths(jobs.iter().copied()).await?, false).await?;
+        }
+    }
     while let Some(last) = after {
         let jobs;
         (jobs, after) = Reader::strict(inner).troubles(last, JOBS_MAX).await?;
-        inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Recall { jobs, is_last: after.is_none() })]).await?;
+        recall(jobs, after.is_none()).await?;
     }
     super::lost::supply(inner).await?;
     let doubted = Vec::from_iter(inner.shared.current().health().doubted().take(JOBS_MAX as usize));
@@ -60,9 +69,25 @@ impl Reader<'_> {
         failing.extend(self.ledger.health().iter().map(|(job, _)| job).filter(|job| *job > after).take(limit as usize));
         let failing = Vec::from_iter(failing.into_iter().take(limit as usize));
         let unrecorded = self.ledger.unrecorded().filter(|(_, run)| after == JobId(0) && run.state.is_failure()).map(|(_, run)| run.job_id);
+        let jobs = Vec::from_iter(failing.iter().copied().chain(unrecorded));
+        Ok((self.healths(jobs.into_iter()).await?, failing.last().copied()))
+    }
+
+    /// The jobs with missed or unknown times, or with parts that have outlived their fan-out. The database counts neither as a failure.
+    async fn undone_without_failure(&self) -> Result<BTreeSet<JobId>, EngineError> {
+        let states = Vec::from_iter(RunState::ALL.into_iter().filter(|state| state.is_failure() || *state == RunState::Skipped));
+        let runs = self.inner.store.runs(&RunFilter { states, ..RunFilter::default() }, None, RUNS_MAX).await?;
+        let is_undone = |run: &&Run| run.is_stray_part() || Verdict::of_run(run).concern() == Concern::Missed;
+        // No success could end the trouble of a paused job.
+        let now = self.inner.clock.wall();
+        let is_active = |job: &JobId| self.ledger.packed_job(*job).is_some_and(|job| !self.ledger.is_paused(job, now));
+        Ok(runs.iter().filter(is_undone).map(|run| run.job_id).filter(is_active).collect())
+    }
+
+    /// The health of these jobs and their flows, if they are in trouble.
+    async fn healths(&mut self, jobs: impl Iterator<Item = JobId>) -> Result<Vec<(JobId, JobHealth)>, EngineError> {
         let with_flow = |job: JobId| [job, self.ledger.root_of(job)].into_iter().chain(self.ledger.later_steps(job));
-        let jobs = failing.iter().copied().chain(unrecorded).flat_map(with_flow);
-        let jobs = BTreeSet::from_iter(jobs.filter(|job| self.ledger.has_job(*job)));
+        let jobs = BTreeSet::from_iter(jobs.flat_map(with_flow).filter(|job| self.ledger.has_job(*job)));
         let mut found = Vec::new();
         for job in jobs {
             // A flow that is done also ends the trouble of the steps that it did not need.
@@ -74,6 +99,6 @@ impl Reader<'_> {
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);
             found.extend(Some(health).filter(|it| it.newest().is_some()).or(repaired).map(|health| (job, health)));
         }
-        Ok((found, failing.last().copied()))
+        Ok(found)
     }
 }

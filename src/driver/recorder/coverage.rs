@@ -63,7 +63,9 @@ async fn search(inner: &EngineState, job: JobId, since: Option<UnixMs>, until: U
         let runs = reader.families_at([(job, due)]).await?.into_iter().flat_map(|family| family.runs);
         let of_fire = runs.filter(|run| !run.is_backfill() && run.trigger != Trigger::Repeat).collect();
         let is_covered = |it: &Occurrence| it.job_id == job && it.result == OccurrenceResult::Done && !it.is_manual && it.cause.is_none();
-        if history::families(of_fire, &Today(&reader.ledger)).iter().any(|family| family.occurrences.first().is_some_and(is_covered)) {
+        let edges = Today(&reader.ledger);
+        let mut families = history::families(of_fire, &edges).into_iter().filter(|family| !family.is_stray(&edges));
+        if families.any(|family| family.occurrences.first().is_some_and(is_covered)) {
             return Ok(Some(due));
         }
         before = due;

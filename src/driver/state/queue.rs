@@ -182,7 +182,7 @@ pub fn weight(command: &Command) -> usize {
         }
         Command::Calendar(CalendarCommand::Write { calendar, .. }) => postcard::to_stdvec(calendar).map_or(0, |bytes| 100 + bytes.len()),
         Command::Occurrence(OccurrenceCommand::Lost { work, .. }) => 100 + 1_000 * work.len(),
-        Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }) => 100 + 50 * gaps.len(),
+        Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }) => 100 + 300 * gaps.len(),
         _ => 100,
     }
 }

@@ -2,7 +2,7 @@
 
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Run, Verdict};
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
 
 use super::facts::Facts;
 
@@ -18,7 +18,7 @@ pub fn explain_occurrence(facts: &Facts, explanation: &mut Explanation) {
     let Some(run) = facts.single_run() else { return };
     let of_run = Verdict::of_run(run);
     let mut told = facts.run().into_iter().chain(facts.backfilled());
-    if let Some(own) = own.filter(|own| told.any(|run| Verdict::of_run(run).result != own.result)) {
+    if let Some(own) = own.filter(|own| told.any(|run| Verdict::of_run(run).result != own.result || run.reason == Some(Reason::FlowLost))) {
         explanation.answer += &format!(" The result for this time is `{}`. {}", own.result.name(), own.text);
     }
     advise(facts, explanation, run, own.map_or(of_run, Occurrence::verdict));
@@ -42,7 +42,8 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     if let Some(pause) = facts.paused_by.as_ref().filter(|_| can_repair && facts.occurrences.len() > 1) {
         explanation.advice.push(format!("The folder `{}` is paused. End that first, or a repair skips the steps in it.", pause.folder));
     }
-    if can_repair && verdict.result == OccurrenceResult::Failed && verdict.step == 0 {
+    let has_lost_flow = run.trigger == Trigger::After && run.flow.is_none();
+    if can_repair && verdict.result == OccurrenceResult::Failed && verdict.step == 0 && !has_lost_flow {
         explanation.advice.push(format!("If somebody did the work by hand: `chrono-flow run mark-done {} --reason TEXT`.", run.id));
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::groups::Group;
 use crate::occurrences::Awaited;
-use chrono_flow_model::{JobHealth, JobId, Run, RunId, UnixMs, Values, Verdict};
+use chrono_flow_model::{JobHealth, JobId, Move, Run, RunId, UnixMs, Values, Verdict};
 
 use super::Skip;
 use super::request::Request;
@@ -46,11 +46,17 @@ pub enum OccurrenceCommand {
     },
 }
 
-#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Gap {
-    pub fires: Skip,
-    /// The newest time of the job that is done, if that is later than one of its gaps.
-    pub newest_done: Option<UnixMs>,
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum Gap {
+    Unknown {
+        fires: Skip,
+        /// The newest time of the job that is done, if that is later than one of its gaps.
+        newest_done: Option<UnixMs>,
+    },
+    /// A calendar or a request leaves these fires out, for this cause.
+    LeftOut(Skip, String),
+    /// A calendar moves this fire into the time of this ledger.
+    Moved(Move),
 }
 
 /// An occurrence whose result is unknown, or a failure whose retry was lost.

@@ -67,7 +67,8 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let repairs = runs.iter().filter(|run| run.flow.is_some() && strays.contains(&(run.job_id, run.scheduled_at)) && counts(run));
     let repaired = BTreeSet::from_iter(repairs.filter(|run| is_repair(run)).map(|run| (run.job_id, run.scheduled_at)));
     let has_stray_parts = runs.iter().any(Run::is_stray_part);
-    let wholes = BTreeSet::from_iter(runs.iter().filter(|run| has_stray_parts && !run.is_part()).map(|run| (run.job_id, run.scheduled_at)));
+    let wholes = runs.iter().filter(|run| has_stray_parts && !run.is_part() && run.reason != Some(Reason::Unknown));
+    let wholes = BTreeSet::from_iter(wholes.map(|run| (run.job_id, run.scheduled_at)));
     let mut families: BTreeMap<FamilyId, Vec<(RunId, Run)>> = BTreeMap::new();
     for ((family, line), run) in places.into_iter().zip(runs) {
         families.entry(family).or_insert_with(|| Vec::with_capacity(1)).push((line, run));
@@ -77,18 +78,24 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
         let lines = runs.chunk_by(|one, other| one.0 == other.0).map(|line| Line::of(line.iter().map(|(_, run)| run).collect()));
         let mut lines = Vec::from_iter(lines.filter(|line| !line.steps.is_empty()));
         lines.sort_by_key(Line::rank);
-        let mut occurrences = lines.pop().map(|line| line.occurrences(id, edges)).unwrap_or_default();
+        let had_steps = runs.iter().any(|(_, run)| has_steps(run));
+        let mut occurrences = lines.pop().map(|line| line.occurrences(id, had_steps, edges)).unwrap_or_default();
         let alone = runs.iter().map(|(_, run)| run).filter(|run| run.is_stray_part() && !wholes.contains(&(run.job_id, run.scheduled_at)));
-        occurrences.extend(of_stray_parts(alone));
+        match (of_stray_parts(alone), occurrences.first_mut()) {
+            // The row for an unknown time can be marked as done, which a part can't.
+            (Some(parts), Some(whole)) if whole.job_id == parts.job_id => *whole = Occurrence { run_id: whole.run_id, ..parts },
+            (parts, _) => occurrences.extend(parts),
+        }
         // A step that has run, and has left the flow since, keeps the result of the last line that had it.
-        let earlier = Vec::from_iter(lines.iter().rev().flat_map(|line| line.occurrences(id, edges)));
+        let earlier = Vec::from_iter(lines.iter().rev().flat_map(|line| line.occurrences(id, had_steps, edges)));
         for step in &earlier {
             let has_run = || earlier.iter().any(|it| it.job_id == step.job_id && it.result.has_run());
             if occurrences.iter().all(|it| it.job_id != step.job_id) && has_run() {
                 occurrences.push(step.clone());
             }
         }
-        occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || runs.iter().any(|(_, run)| run.job_id == it.job_id));
+        let has_own_run = |job: JobId| runs.iter().any(|(_, run)| run.job_id == job && (!run.is_part() || run.is_stray_part()));
+        occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || has_own_run(it.job_id));
         let mut family = Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() };
         if !repaired.is_empty() && family.is_stray(edges) {
             family.occurrences.retain(|it| !repaired.contains(&(it.job_id, it.due_at)));
@@ -136,6 +143,10 @@ fn places(runs: &[Run]) -> Vec<(FamilyId, RunId)> {
 
 fn step_of(run: &Run) -> u32 {
     run.flow.as_ref().map_or(0, |place| place.step)
+}
+
+pub fn has_steps(run: &Run) -> bool {
+    run.flow.as_ref().is_some_and(|place| place.steps > 1)
 }
 
 fn round_of(run: &Run) -> u32 {
@@ -219,13 +230,16 @@ impl<'a> Line<'a> {
         own.with_parts(parts_of(run, self.runs.iter().copied()).values().map(|part| Verdict::of_run(part)))
     }
 
-    fn occurrences(&self, family: FamilyId, edges: &impl Edges) -> Vec<Occurrence> {
+    /// `had_steps`: any line of the family has later steps on record.
+    fn occurrences(&self, family: FamilyId, had_steps: bool, edges: &impl Edges) -> Vec<Occurrence> {
         let Some(first) = self.steps.values().next().copied() else { return Vec::new() };
         let recorded = first.flow.as_ref().map_or(1, |place| place.steps);
         let Run { job_id: job, scheduled_at: due, .. } = *first;
         let is_manual = matches!(family, FamilyId::Manual(_));
-        let is_partial = is_manual && (recorded == 1 && edges.had_children(job, due) || edges.has_parents(job));
-        let planned = if is_manual || first.flow.is_some() { Vec::new() } else { edges.steps_at(job, due) };
+        // A try that has outlived its ledger has no flow on record (PROTOCOL C7).
+        let lacks_flow = first.flow.is_none() && (!is_manual || had_steps);
+        let is_partial = is_manual && (recorded == 1 && !lacks_flow && edges.had_children(job, due) || edges.has_parents(job));
+        let planned = if lacks_flow { edges.steps_at(job, due) } else { Vec::new() };
 
         let verdicts = self.verdicts(first, recorded, &planned);
         let own = self.steps.iter().filter_map(|(step, run)| {

@@ -86,8 +86,7 @@ impl JobFires {
         JobFires { source: Source::Never, after: UnixMs::MIN - 1, last: UnixMs::MAX }
     }
 
-    #[doc(hidden)]
-    pub fn once(at: UnixMs) -> JobFires {
+    pub(super) fn once(at: UnixMs) -> JobFires {
         JobFires { source: Source::Once(at), after: at - 1, last: at }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_agent::runs::Launch;
-use chrono_flow_ledger::{CalendarCommand, Command, Effect, Ledger, Reply};
+use chrono_flow_ledger::{CalendarCommand, Command, Effect, Gap, Ledger, OccurrenceCommand, Reply};
 use chrono_flow_model::{JobId, JobRecord, Only, Run, RunId, RunState, Trigger, UnixMs};
 use uuid::Uuid;
 
@@ -65,6 +65,13 @@ impl Oracle {
             (Command::Write(_), Reply::Written(written)) => {
                 let (fires, days) = (self.fires.get_mut(&written.job)?, Days::of(before.job(written.job)?, before));
                 fires.pass(&days, &schedule(&days), after.decided_up_to(written.job), written.effective_from);
+            }
+            // The moves of an outage.
+            (Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }), Reply::Done) => {
+                for moved in gaps.iter().filter_map(|gap| if let Gap::Moved(moved) = gap { Some(moved) } else { None }) {
+                    let is_stored = after.marks(moved.job_id).moves_from.get(&moved.from).is_some_and(|it| **it == *moved);
+                    self.fires.get_mut(&moved.job_id).filter(|_| is_stored).map(|fires| fires.moves.insert(moved.from, moved.to));
+                }
             }
             (Command::Calendar(command), Reply::Done | Reply::Triggered { .. }) => {
                 let is_new = command.request().is_none_or(|request| self.requests.insert(request.id));

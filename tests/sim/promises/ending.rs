@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_engine::api::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{BackfillAction, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Backfill, BackfillAction, BackfillState, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
 use chrono_flow_test_support::promises::{Ask, Call, Look, Ms, Shown, Story};
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -99,7 +99,16 @@ impl Sim {
                 }
             }
             roots.into_iter().for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
-            ledger.open_backfills().for_each(|backfill| self.steer(leader, backfill.progress.id, BackfillAction::Resume));
+            for Backfill { id, job_id, from, until, state, .. } in ledger.open_backfills().map(|open| open.progress.clone()) {
+                // A backfill pauses again and again at a time that a lost ledger has left unknown.
+                if state == BackfillState::Paused && !self.witness.earlier.is_empty() && until_ms - self.now_ms < END_MS_MAX / 2 {
+                    let call = Call { at: self.now().0, ask: Ask::Cancel, job: Some(job_id.0), times: from.0..=until.0 };
+                    self.observer.as_mut().unwrap().story.calls.push(call);
+                    self.steer(leader, id, BackfillAction::Cancel);
+                } else {
+                    self.steer(leader, id, BackfillAction::Resume);
+                }
+            }
             self.run_until(self.now_ms + 1_000).await;
         }
     }

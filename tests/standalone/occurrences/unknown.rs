@@ -3,8 +3,10 @@
 use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has, schedule_for};
+use crate::api::instant;
 use crate::server::{eventually, now_ms, wait_until_ms};
 
+const WEEK: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const FLOW: &str = "{name: bill, notify: {to: [ops]}}
                     {name: pay, after: [bill]}
                     {name: mail, after: [pay], notify: {to: [ops, team]}}
@@ -38,6 +40,7 @@ fn a_lost_flow_is_told_until_it_is_repeated() {
             site.ends(job, due, "unknown no_record");
             assert_listed_as_unknown(&site, job);
         }
+        assert_has(site.why("bill", due), "unknown");
         assert_eq!(site.history("pay").len(), 2, "the step that was running has one occurrence for that time");
         site.has_metric("bill", "overdue", 1);
         assert_eq!(site.done("mail"), [before]);
@@ -229,4 +232,54 @@ fn a_step_that_has_outlived_its_flow_is_repeated_with_the_whole_flow() {
     let days = Vec::from_iter(site.notes("pay").into_iter().chain(site.notes("bill")));
     assert_eq!(days, [days[0].as_str(); 3]);
     assert!(days[0].starts_with("20"));
+}
+
+#[test]
+fn fires_of_the_outage_that_a_calendar_moves_or_a_user_skips_keep_that_fate() {
+    let mut site = Site::new("{calendar: bank}\n{name: bill, notify: {to: [ops]}}\n{name: sync, notify: {to: [ops]}}");
+    let due = (now_ms() / 1_000 + 4) * 1_000;
+    let opens = due + 20_000;
+    site.admin.send(
+        "PUT /calendars/bank",
+        json!({"weekdays": WEEK, "windows": [{"from": instant(due - 1_000), "until": instant(opens)}]}),
+        200,
+    );
+    site.patch("bill", json!({"schedule": schedule_for(due), "calendar": "bank", "when_closed": "next"}));
+    site.patch("sync", json!({"schedule": schedule_for(due)}));
+    site.client().ok("job skip sync");
+    site.lose_ledger_until(due + 1);
+
+    site.ends("sync", due, "excused requested");
+    site.ends("bill", opens, "done");
+    assert_eq!((site.started("bill"), site.started("sync")), (vec![opens], NEVER.into()));
+    site.hears("ops", &[]);
+}
+
+#[test]
+fn unknown_work_keeps_its_alarm_through_a_second_loss() {
+    let mut site =
+        Site::new("{name: a/bill, notify: {to: [ops]}}\n{name: b/sum, fan_out: {shards: 2, parallel_max: 1}, notify: {to: [team]}}");
+    site.set("b/sum.0", "hold");
+    let began = site.fire("b/sum");
+    site.wait_starts("b/sum.0", 1);
+    let due = (now_ms() / 1_000 + 3) * 1_000;
+    site.patch("a/bill", json!({"schedule": schedule_for(due)}));
+    site.lose_ledger_until(due + 1);
+    site.hears("ops", &["a/bill missed"]);
+    site.hears("team", &["b/sum failure", "b/sum missed"]);
+
+    // Nobody knows whether the lost ledger has sent its message.
+    site.lose_ledger();
+    site.hears("ops", &["a/bill missed"]);
+    site.has_metric("a/bill", "overdue", 1);
+    assert_listed_as_unknown(&site, "a/bill");
+    site.has_metric("b/sum", "failures", 1);
+    site.ends("b/sum", began, "failed lost");
+    assert_eq!(site.history("b/sum").len(), 1);
+
+    site.repeat("a/bill", due);
+    site.hears("ops", &["a/bill recovery"]);
+    site.ask("mark-done", "b/sum", began, json!({"reason": "summed by hand"}), 202);
+    site.hears("team", &["b/sum recovery"]);
+    site.ends("b/sum", began, "done marked_done");
 }

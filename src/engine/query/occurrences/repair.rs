@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
-use chrono_flow_model::occurrences::history::{Family, parts_of};
+use chrono_flow_model::occurrences::history::{Family, has_steps, parts_of};
 use chrono_flow_model::{
     JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, WorkerId,
 };
@@ -207,7 +207,7 @@ impl Planner<'_> {
     /// A flow for an occurrence that has none, or that runs anew as a whole.
     fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
-        let had_steps = !self.root.is_manual || root.flow.as_ref().is_some_and(|place| place.steps > 1);
+        let had_steps = !self.root.is_manual || self.family.runs.iter().any(has_steps);
         let mut steps = self.ledger.new_steps(root.job_id, had_steps);
         let is_whole = action.job() == Some(root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
         if !is_whole {

@@ -36,14 +36,31 @@ impl Ledger {
         let reply = self.decide(turn, decide);
         if reply == Reply::Done {
             moves.iter().filter(|_| !mutation::is(Mutation::ForgetsMoves)).for_each(|moved| self.keep_move(moved));
-            for (skip, cause) in skips {
-                // A moved fire can be due at the instant of a closed one. Attempt 0 gives that one an id of its own.
-                let round = self.rounds().next().unwrap_or(0);
-                let id = self.id_in_round(round, skip.job, skip.to, (skip.reason == Reason::Requested).into());
-                self.leave_skip(turn, &skip, decide.at, |row| (row.id, row.error) = (id, Some(cause)));
-            }
+            skips.into_iter().for_each(|(skip, cause)| self.leave_out(turn, &skip, cause, decide.at));
         }
         reply
+    }
+
+    pub(crate) fn leave_out(&mut self, turn: &mut Turn, skip: &Skip, cause: String, at: UnixMs) {
+        // A moved fire can be due at the instant of a closed one. Attempt 0 gives that one an id of its own.
+        let round = self.rounds().next().unwrap_or(0);
+        let id = self.id_in_round(round, skip.job, skip.to, (skip.reason == Reason::Requested).into());
+        self.leave_skip(turn, skip, at, |row| (row.id, row.error) = (id, Some(cause)));
+    }
+
+    /// Stores a move that a lost ledger would have decided (PROTOCOL A5). If it is too late for that, the fire is missed.
+    pub(crate) fn move_late(&mut self, turn: &mut Turn, moved: &Move, at: UnixMs) {
+        let Move { job_id: job, from, to, .. } = *moved;
+        let marks = self.marks(job);
+        if !self.has_job(job) || marks.moves_from.contains_key(&from) {
+            return;
+        }
+        if to <= self.decided_up_to(job) || marks.moves_to.contains_key(&to) {
+            return self.decide_skip(turn, &Skip { job, from, to: from, count: 1, reason: Reason::Missed }, at);
+        }
+        self.keep_move(moved);
+        turn.touch(Effect::Job(job));
+        self.last_change = turn.index;
     }
 
     fn keep_move(&mut self, moved: &Move) {

@@ -106,6 +106,8 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
         let failures = health.failures();
         let is_own = |newest: &Undone| newest.verdict.step == 0 || ledger.rule_for(job).is_some_and(|rule| rule.folder.is_none());
         let own = health.newest_failure().copied().filter(is_own);
+        // The targets of a step may have heard only of its root.
+        let missed = health.missed().filter(|_| failures == 0 && !ledger.is_step(job));
         if !ledger.has_job(job) || !ledger.work.health.inherit(job, health) || !ledger.health().is_heir() {
             continue;
         }
@@ -115,6 +117,9 @@ pub(super) fn from_history(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>, i
         {
             ledger.notifications.troubles.entry(job).or_default().tell_again();
             keep_alarm(ledger, Event::Failure, &failed_row(ledger, job, own.run, own.times.last), &[]);
+        } else if let Some(due) = missed.filter(|_| ledger.rule_for(job).is_some_and(|rule| rule.on.contains(&Event::Missed))) {
+            ledger.notifications.troubles.entry(job).or_default().tell_again();
+            keep_alarm(ledger, Event::Missed, &ledger.skipped_row(job, due, Reason::Missed, due), &[]);
         }
     }
     ledger.work.health.is_recalling = !is_last;
@@ -141,15 +146,21 @@ pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs,
     ledger.work.health.heir_after.take_if(|_| is_last);
 }
 
-/// Records fires as unknown, which judges them.
-pub(super) fn from_gaps(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, gaps: &[Gap]) {
+/// Gives each fire the fate that a decision would have given it, except that none starts.
+pub(super) fn from_gaps(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, gaps: Vec<Gap>) {
     if !ledger.health().is_heir() {
         return;
     }
-    for Gap { fires, newest_done } in gaps {
-        for job in ledger.later_steps(fires.job).into_iter().chain([fires.job]) {
-            ledger.work.health.keep_order(job, *newest_done, None);
+    for gap in gaps {
+        match gap {
+            Gap::Unknown { fires, newest_done } => {
+                for job in ledger.later_steps(fires.job).into_iter().chain([fires.job]) {
+                    ledger.work.health.keep_order(job, newest_done, None);
+                }
+                ledger.decide_skip(turn, &fires, at);
+            }
+            Gap::LeftOut(fires, cause) => ledger.leave_out(turn, &fires, cause, at),
+            Gap::Moved(moved) => ledger.move_late(turn, &moved, at),
         }
-        ledger.decide_skip(turn, fires, at);
     }
 }

@@ -71,7 +71,7 @@ impl Ledger {
             OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
             OccurrenceCommand::NewestDone(jobs) => jobs.into_iter().for_each(|(job, done)| self.work.health.settle(job, done)),
             OccurrenceCommand::Lost { at, work, is_last } => inherit::from_lost_ledger(self, turn, at, work, is_last),
-            OccurrenceCommand::Gaps { at, gaps } => inherit::from_gaps(self, turn, at, &gaps),
+            OccurrenceCommand::Gaps { at, gaps } => inherit::from_gaps(self, turn, at, gaps),
         }
         Reply::Done
     }
