@@ -127,6 +127,10 @@ impl EngineHandle {
         if !self.inner.is_licensed() {
             return Err(self.not_leader());
         }
+        // Only its job tells whether a run of a lost ledger had a flow (PROTOCOL C7).
+        if !request.strangers.is_empty() && !self.inner.shared.current().has_begun() {
+            return Err(Refusal::Busy { what: "the leader is still reading the jobs from the database".into() });
+        }
         self.check_rival(&request)?;
         self.check_newer(request.data_dir, request.previous)?;
         // The clock decides which runs may have started.

@@ -35,7 +35,11 @@ const OF_CLUSTERS: [Trouble; 6] = {
 };
 
 pub fn live(seed: u64) -> Coverage {
-    let (story, coverage) = history(seed);
+    judge(seed, Storm::of_environment())
+}
+
+fn judge(seed: u64, storm: Storm) -> Coverage {
+    let (story, coverage) = history(seed, storm);
     let findings = story.findings();
     let Some(first) = findings.first() else { return coverage };
     let check = match first.promise {
@@ -50,8 +54,8 @@ pub fn live(seed: u64) -> Coverage {
     check.fail(format_args!("{}", evidence(&story, first)))
 }
 
-fn history(seed: u64) -> (Story, Coverage) {
-    let mut given = Storm { is_single: !seed.is_multiple_of(CLUSTER_EVERY), ..Storm::of_environment() };
+fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
+    let mut given = Storm { is_single: !seed.is_multiple_of(CLUSTER_EVERY), ..storm };
     given.kinds.retain(|kind| !given.is_single || !OF_CLUSTERS.contains(kind));
     // Some faults happen only as the focus.
     let focus = given.focus.or(seed.is_multiple_of(2).then(|| Random(seed).pick(&Vec::from_iter(kinds()))));
@@ -103,7 +107,8 @@ fn the_four_promises_hold_where_all_features_meet() {
 
 #[test]
 fn one_seed_gives_one_story() {
-    assert!(format!("{:?}", history(3).0) == format!("{:?}", history(3).0));
+    let story = || format!("{:?}", history(3, Storm::of_environment()).0);
+    assert!(story() == story());
 }
 
 /// Each of these has a meeting that only one history in hundreds has.
@@ -114,5 +119,12 @@ fn rare_histories_keep_the_promises() {
         2335, 2680, 2696, 2736, 2842, 2883, 10092, 10231, 20677, 21034, 21126, 21360, 21643, 21719, 22035, 22262, 23652, 23807, 23980,
         25108, 26510, 26642, 26766, 27866, 28644, 29720, 30548, 30732, 30754, 32933, 35964, 36635, 37018, 37225,
     ];
+    assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
+}
+
+#[test]
+fn rare_histories_with_lost_ledgers_keep_the_promises() {
+    const SEEDS: &[u64] = &[50002, 50161, 50263, 50322, 50399];
+    let live = |seed: u64| judge(seed, Storm { focus: Some(Trouble::LosesLedger), ..Storm::of_environment() });
     assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
 }

@@ -126,7 +126,11 @@ impl Ledger {
         }
         let started_at = outcome.started_at.unwrap_or(outcome.finished_at);
         let had_steps = self.children_of(run.job).filter_map(|step| self.jobs.get(&step)).any(|step| step.head().created_at < started_at);
-        had_steps && !self.is_step(run.job) && self.work.adopted.contains_key(&run.id) || self.is_stray_part(run)
+        // The retry of a part looks like any other, once an edit has removed `fan_out`.
+        let may_be_part =
+            || run.trigger == Trigger::Retry && self.jobs.get(&run.job).is_some_and(|job| job.head().effective_from >= run.scheduled_at);
+        let is_adopted = self.work.adopted.contains_key(&run.id);
+        is_adopted && (had_steps && !self.is_step(run.job) || may_be_part()) || self.is_stray_part(run)
     }
 }
 
