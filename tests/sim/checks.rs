@@ -1,7 +1,7 @@
 //! The checks of the simulation: those of workers at each step, and the final ones after all faults.
 
 use chrono_flow_agent::runs::{Ended, Launch};
-use chrono_flow_model::JobId;
+use chrono_flow_model::{JobId, Reason, Run};
 
 use crate::calendars;
 use crate::flows::Counts;
@@ -116,6 +116,10 @@ impl Sim {
         }
         for (id, (_, run)) in &store.kept.rows {
             let is_known = self.witness.history.rows.contains_key(id) || self.witness.earlier.contains(id);
+            // A new ledger writes the row of a lost manual fan-out past its log (PROTOCOL A5).
+            let flow_of = |run: &Run| run.flow.as_ref().map(|place| place.id);
+            let mut parts = store.kept.rows.values().map(|(_, row)| row).filter(|row| row.is_part() && flow_of(row) == flow_of(run));
+            let is_known = is_known || run.reason == Some(Reason::Unknown) && parts.any(|part| self.witness.earlier.contains(&part.id));
             check!(HistoryRecorded, is_known, "the store has run {id}, which nobody has heard of");
             check!(HistoryRecorded, run.state.is_final(), "the store has a run that has not ended: {run:?}");
         }

@@ -6,62 +6,92 @@ use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::gaps;
 use chrono_flow_engine::timers;
 use chrono_flow_ledger::{Command, Gap, Ledger, OccurrenceCommand};
-use chrono_flow_model::{Job, JobId, Run, UnixMs};
-use chrono_flow_store::RunFilter;
+use chrono_flow_model::{Job, JobId, Reason, Run, Trigger, UnixMs, WhenClosed};
+use chrono_flow_store::{RecordBatch, RunFilter, RunRecord, Step};
 
 use super::reader::Reader;
 
 /// Gaps are sought among this many runs of each job.
 const RUNS_MAX: u32 = 100;
+const ROWS_AT_ONCE: usize = 1_000;
 const JOBS_AT_ONCE: usize = 200;
 const GAPS_PER_ENTRY_MAX: usize = 500;
 
-/// `to` is the last instant that this ledger has not decided.
-pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<()> {
+/// `to` is the last instant that this ledger has not decided. Returns the times of the manual fan-outs that are still to be judged.
+pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId, UnixMs)>> {
+    let mut manual = Vec::new();
     let mut after = JobId(0);
     loop {
         let mut reader = Reader::strict(inner);
-        let Some(last) = reader.ledger.jobs_after(after).take(JOBS_AT_ONCE).last().map(|job| job.head().id) else { return Ok(()) };
-        for gaps in reader.gaps(after, to).await?.chunks(GAPS_PER_ENTRY_MAX) {
+        let jobs = Vec::from_iter(reader.ledger.jobs_after(after).take(JOBS_AT_ONCE).map(|job| job.unpack()));
+        let Some(last) = jobs.last() else { return Ok(manual) };
+        after = last.id;
+        let of_ledger = move |ledger: &Ledger| live_runs::runs(ledger, &runs_up_to(to, None), None, usize::MAX);
+        let live = inner.look(reader.ledger.clone(), of_ledger).await;
+        let cut_at = inner.store.deleted_up_to().await?.unwrap_or(UnixMs::MIN);
+
+        let mut found = Vec::new();
+        for job in jobs.iter().filter(|job| may_have_gaps(job, to)) {
+            let (mut runs, after) = reader.last_runs(job.id, cut_at, to).await?;
+            runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
+            let gaps = gaps::find(&reader.ledger, job, (after, to), &runs);
+            let wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());
+            let is_lost = |run: &&Run| run.trigger == Trigger::Manual && run.reason == Some(Reason::Unknown) && run.flow.is_some();
+            manual.extend(runs.iter().chain(&wholes).filter(is_lost).map(|run| (run.job_id, run.scheduled_at)));
+            record_unknown(inner, wholes.into_iter().map(|run| RunRecord::new(0, run)).collect()).await?;
+            found.extend(reader.with_newest_done(job.id, gaps).await?);
+        }
+        for gaps in found.chunks(GAPS_PER_ENTRY_MAX) {
             let command = OccurrenceCommand::Gaps { at: inner.clock.wall(), gaps: gaps.to_vec() };
             inner.proposer.propose(vec![Command::Occurrence(command)]).await?;
         }
-        after = last;
         tokio::task::yield_now().await;
     }
 }
 
-impl Reader<'_> {
-    /// The gaps of the next jobs.
-    async fn gaps(&mut self, after: JobId, to: UnixMs) -> Result<Vec<Gap>, EngineError> {
-        let was_due = |job: &Job| timers::fires(job).is_some_and(|fires| fires.next_after(job.effective_from).is_some_and(|at| at <= to));
-        let jobs = Vec::from_iter(self.ledger.jobs_after(after).take(JOBS_AT_ONCE).map(|job| job.unpack()).filter(was_due));
-        let filter_of = move |job| RunFilter { job, until: Some(to + 1), ..RunFilter::default() };
-        let of_ledger = move |ledger: &Ledger| live_runs::runs(ledger, &filter_of(None), None, usize::MAX);
-        let live = self.inner.look(self.ledger.clone(), of_ledger).await;
-        let cut_at = self.inner.store.deleted_up_to().await?.unwrap_or(UnixMs::MIN);
-
-        let mut found = Vec::new();
-        for job in jobs {
-            let mut runs: Vec<Run> = self.inner.store.runs(&filter_of(Some(job.id)), None, RUNS_MAX).await?;
-            // The parts of one fan-out can fill the page.
-            let oldest = runs.last().filter(|_| runs.len() >= RUNS_MAX as usize).map_or(cut_at, |run| run.scheduled_at.max(cut_at));
-            if oldest > cut_at {
-                runs.extend(self.inner.store.runs_at(&[(job.id, oldest)], &[]).await?);
+/// Writes the rows of runs that were open at a backup, or in a lost ledger. Those that have a row by now keep it.
+pub async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow::Result<()> {
+    let step = Step { ledger: inner.shared.current().number(), from: 0, to: 0 };
+    for rows in rows.chunks(ROWS_AT_ONCE) {
+        let mut batch = RecordBatch::default();
+        for row in rows {
+            if inner.store.run(row.run.id).await?.is_none() {
+                batch.runs.push(row.clone());
             }
-            runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
-            let mut gaps = gaps::find(&self.ledger, &job, (cut_at.max(oldest - 1), to), &runs);
-            let mut known = None;
-            for gap in &mut gaps {
-                if let Gap::Unknown { fires, newest_done } = gap {
-                    if known.is_none() {
-                        known = Some(self.newest_done(job.id, Some(fires.to)).await?.map(|it| it.due_at));
-                    }
-                    *newest_done = known.flatten();
-                }
-            }
-            found.extend(gaps);
         }
-        Ok(found)
+        inner.volatile.database.stepped(inner.store.record_runs(step, batch).await)?;
+    }
+    Ok(())
+}
+
+fn may_have_gaps(job: &Job, to: UnixMs) -> bool {
+    let first_fire = timers::fires(job).and_then(|fires| fires.next_after(job.effective_from));
+    job.spec.fan_out.is_some() || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
+}
+
+fn runs_up_to(to: UnixMs, job: Option<JobId>) -> RunFilter {
+    RunFilter { job, until: Some(to + 1), ..RunFilter::default() }
+}
+
+impl Reader<'_> {
+    /// The newest runs of a job in the database, and the time after which no whole run is left out.
+    async fn last_runs(&self, job: JobId, cut_at: UnixMs, to: UnixMs) -> Result<(Vec<Run>, UnixMs), EngineError> {
+        let mut runs = self.inner.store.runs(&runs_up_to(to, Some(job)), None, RUNS_MAX).await?;
+        let Some(oldest) = runs.get(RUNS_MAX as usize - 1).map(|run| run.scheduled_at) else { return Ok((runs, cut_at)) };
+        // The parts of one fan-out can fill the page.
+        runs.extend(self.inner.store.runs_at(&[(job, oldest)], &[]).await?);
+        Ok((runs, cut_at.max(oldest - 1)))
+    }
+
+    async fn with_newest_done(&mut self, job: JobId, mut gaps: Vec<Gap>) -> Result<Vec<Gap>, EngineError> {
+        let mut unknown = gaps.iter_mut().filter_map(|gap| match gap {
+            Gap::Unknown { fires, newest_done } => Some((fires.to, newest_done)),
+            Gap::LeftOut(..) | Gap::Moved(_) => None,
+        });
+        if let Some((first, of_first)) = unknown.next() {
+            *of_first = self.newest_done(job, Some(first)).await?.map(|it| it.due_at);
+            unknown.for_each(|(_, newest_done)| *newest_done = *of_first);
+        }
+        Ok(gaps)
     }
 }

@@ -30,12 +30,12 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     if is_early || ledger.health().is_recalling() || ledger.unknown_until().is_some() {
         return Ok(());
     }
+    let mut times = Reader::strict(inner).open_at_backup().await?;
     // A restored ledger begins at its backup, and decides the later fires itself.
     if ledger.restored().is_none() && !mutation::is(Mutation::LeavesGaps) {
-        super::gaps::fill(inner, begun_after.min(now)).await?;
+        times.extend(super::gaps::fill(inner, begun_after.min(now)).await?);
     }
     let ledger = inner.shared.current();
-    let mut times = Reader::strict(inner).open_at_backup().await?;
     times.extend(Reader::strict(inner).lost_flows().await?);
     // The message about these may have been lost with the ledger, or left to a retry.
     for (job, health) in ledger.health().iter() {

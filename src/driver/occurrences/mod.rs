@@ -4,7 +4,7 @@
 //! - The leader gives the ledger what only the history knows: `needs` the occurrences that runs wait for, `recall` earlier troubles,
 //!   `lost` the work that was open in a lost ledger, and `gaps` the fires of which that has left no record.
 
-mod gaps;
+pub mod gaps;
 pub mod list;
 mod lost;
 pub mod needs;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::occurrences::gaps::record_unknown;
 use crate::state::members::IN_PROCESS;
 use crate::state::pace::Pace;
 use crate::state::peers::keys;
@@ -18,9 +19,7 @@ use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{JobId, JobRecord};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{Claim, RecordBatch, RunRecord, Step, StoreError, StoredSettings};
-
-use super::revisions::BATCH_ROWS_MAX;
+use chrono_flow_store::{Claim, StoreError, StoredSettings};
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
@@ -150,21 +149,6 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
         chunk.push((kind, key, text));
     }
     propose(inner, Command::ImportSettings(chunk)).await
-}
-
-/// Writes the rows of the runs that were open at the backup. Some have ended before it read the database, and keep their rows.
-async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow::Result<()> {
-    let step = Step { ledger: inner.shared.current().number(), from: 0, to: 0 };
-    for rows in rows.chunks(BATCH_ROWS_MAX) {
-        let mut batch = RecordBatch::default();
-        for row in rows {
-            if inner.store.run(row.run.id).await?.is_none() {
-                batch.runs.push(row.clone());
-            }
-        }
-        inner.volatile.database.stepped(inner.store.record_runs(step, batch).await)?;
-    }
-    Ok(())
 }
 
 async fn read_chunk(inner: &EngineState, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {

@@ -55,7 +55,7 @@ pub enum Gap {
     },
     /// A calendar or a request leaves these fires out, for this cause.
     LeftOut(Skip, String),
-    /// A calendar moves this fire into the time of this ledger.
+    /// A calendar moves this fire. It comes before the gap in which it lands.
     Moved(Move),
 }
 

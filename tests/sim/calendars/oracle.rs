@@ -70,7 +70,10 @@ impl Oracle {
             (Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }), Reply::Done) => {
                 for moved in gaps.iter().filter_map(|gap| if let Gap::Moved(moved) = gap { Some(moved) } else { None }) {
                     let is_stored = after.marks(moved.job_id).moves_from.get(&moved.from).is_some_and(|it| **it == *moved);
-                    self.fires.get_mut(&moved.job_id).filter(|_| is_stored).map(|fires| fires.moves.insert(moved.from, moved.to));
+                    let Some(fires) = self.fires.get_mut(&moved.job_id).filter(|_| is_stored) else { continue };
+                    fires.moves.insert(moved.from, moved.to);
+                    let is_passed = Some(moved.to) > before.health().heir_after() && moved.to <= after.decided_up_to(moved.job_id);
+                    fires.landed.extend(is_passed.then_some(moved.to));
                 }
             }
             (Command::Calendar(command), Reply::Done | Reply::Triggered { .. }) => {

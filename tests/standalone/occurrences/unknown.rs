@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{NEVER, Site, assert_has, schedule_for};
+use super::site::{DAY_MS, NEVER, Site, assert_has, schedule_for};
 use crate::api::instant;
 use crate::server::{eventually, now_ms, wait_until_ms};
 
@@ -246,6 +246,10 @@ fn fires_of_the_outage_that_a_calendar_moves_or_a_user_skips_keep_that_fate() {
     );
     site.patch("bill", json!({"schedule": schedule_for(due), "calendar": "bank", "when_closed": "next"}));
     site.patch("sync", json!({"schedule": schedule_for(due)}));
+    let tomorrow = &instant(due + DAY_MS)[..10];
+    site.admin.send("PUT /calendars/holiday", json!({"weekdays": WEEK, "closed": {tomorrow: ""}}), 201);
+    site.add("{name: pay, notify: {to: [team]}, env: {NOTE: $CHRONO_FLOW_DATE}}");
+    site.patch("pay", json!({"schedule": schedule_for(due + DAY_MS), "calendar": "holiday", "when_closed": "previous"}));
     site.client().ok("job skip sync");
     site.lose_ledger_until(due + 1);
 
@@ -253,6 +257,35 @@ fn fires_of_the_outage_that_a_calendar_moves_or_a_user_skips_keep_that_fate() {
     site.ends("bill", opens, "done");
     assert_eq!((site.started("bill"), site.started("sync")), (vec![opens], NEVER.into()));
     site.hears("ops", &[]);
+
+    site.hears("team", &["pay missed"]);
+    assert_eq!(site.ends("pay", due, "unknown")["moved_from"], instant(due + DAY_MS));
+    site.client().ok("run repeat pay --wait");
+    assert_eq!(site.notes("pay"), [tomorrow]);
+}
+
+#[test]
+fn a_manual_fan_out_that_is_lost_between_two_parts_is_told() {
+    let mut site = Site::new(
+        "{lock: one}
+         {name: sum, fan_out: {shards: 2, parallel_max: 1}, locks: [one], parameters: {WHO: nobody}, notify: {to: [ops]}}
+         {name: other, locks: [one], priority: 9}",
+    );
+    site.set("sum.0", "hold");
+    site.set("other", "hold");
+    let due = site.run_for("sum", "ann");
+    site.wait_starts("sum.0", 1);
+    site.run("other");
+    site.clear("sum.0", "hold");
+    site.wait_starts("other", 1);
+    site.lose_ledger();
+    site.clear("other", "hold");
+
+    site.hears("ops", &["sum missed"]);
+    assert_eq!(site.ends("sum", due, "unknown")["is_manual"], true);
+    site.client().ok("run repeat sum --wait");
+    site.hears("ops", &["sum recovery"]);
+    assert_eq!(site.notes("sum.1"), ["ann"]);
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Finds the fires from before this ledger that have no run on record (PROTOCOL A5). Pure.
 
+use std::collections::BTreeMap;
+
 use chrono_flow_ledger::{Gap, Ledger, Skip};
 use chrono_flow_model::schedule::{Entry, JobFires};
-use chrono_flow_model::{Job, Move, Reason, Run, Trigger, UnixMs};
+use chrono_flow_model::{Job, Membership, Move, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use crate::query::calendars::backfill::REACH_MS;
 use crate::timers;
@@ -28,8 +30,8 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     let mut due = Vec::new();
     for entry in timers::agenda(ledger, job).walk(job.effective_from.max(after - REACH_MS), to) {
         match entry {
-            Entry::Moved(moved) if moved.to > to && moved.from > after && !has_run(moved.from) => {
-                gaps.push(Gap::Moved(Move::clone(&moved)))
+            Entry::Moved(moved) if moved.from.min(moved.to) > after && !has_run(moved.from) && !has_run(moved.to) => {
+                gaps.push(Gap::Moved(Move::clone(&moved)));
             }
             Entry::Landed(moved) if has_run(moved.from) => {}
             Entry::Skipped { fires, reason, cause } => {
@@ -40,6 +42,30 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     }
     gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown).into_iter().map(|fires| Gap::Unknown { fires, newest_done: None }));
     gaps
+}
+
+/// A row for each manual fan-out after this time of which only some parts are on record. A scheduled one is a gap, which `gaps` has.
+pub fn manual_fan_outs(after: UnixMs, runs: &[Run], gaps: &[Gap], now: UnixMs) -> Vec<Run> {
+    let is_fire = |due: UnixMs| gaps.iter().any(|gap| matches!(gap, Gap::Unknown { fires, .. } if (fires.from..=fires.to).contains(&due)));
+    let has_only_parts = |due: UnixMs| {
+        let mut own = runs.iter().filter(|run| (run.skipped_from.unwrap_or(run.scheduled_at)..=run.scheduled_at).contains(&due));
+        own.all(|run| run.flow.as_ref().is_some_and(|place| place.step == 0 && place.part.is_some()) && !run.is_backfill())
+    };
+    let parts = runs.iter().filter(|run| run.scheduled_at > after && has_only_parts(run.scheduled_at) && !is_fire(run.scheduled_at));
+    let whole = |part: &Run| {
+        let place = Membership { part: None, worker: None, ..*part.flow.clone()? };
+        let id = RunId::at(part.scheduled_at, !place.id.0.as_u128());
+        let mut row = Run {
+            job_name: part.job_name.clone(),
+            job_revision: part.job_revision,
+            parameters: part.parameters.clone(),
+            flow: Some(Box::new(place)),
+            ..Run::blank(id, part.job_id, Trigger::Manual, part.scheduled_at, RunState::Skipped)
+        };
+        row.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), now));
+        Some((id, row))
+    };
+    Vec::from_iter(BTreeMap::from_iter(parts.filter_map(whole)).into_values())
 }
 
 /// The times in (`after`, `to`] outside of these sorted spans, in the same form.
@@ -55,7 +81,7 @@ fn uncovered(spans: &[(UnixMs, UnixMs)], mut after: UnixMs, to: UnixMs) -> impl 
 mod tests {
     use super::*;
     use chrono_flow_model::limits::DAY_MS;
-    use chrono_flow_model::{JobId, JobSpec, RunId, RunState, WhenClosed};
+    use chrono_flow_model::{JobId, JobSpec, WhenClosed};
 
     /// Noon of a day in January 2026. The first is a Thursday.
     fn day(number: i64) -> UnixMs {
@@ -100,7 +126,9 @@ mod tests {
     fn a_moved_fire_is_missing_once() {
         let saturdays = JobSpec::new("n", "0 12 * * SAT", "c");
         let spec = || JobSpec { calendar: Some("weekdays".into()), when_closed: WhenClosed::Next, ..saturdays.clone() };
-        assert_eq!(gaps(spec(), 6, &[]), ["1 unknown from 5 to 5"]);
+        assert_eq!(gaps(spec(), 6, &[]), ["3 moves to 5", "1 unknown from 5 to 5"]);
+        let early = JobSpec { when_closed: WhenClosed::Previous, ..spec() };
+        assert_eq!(gaps(early, 2, &[]), ["3 moves to 2", "1 unknown from 2 to 2"]);
         assert_eq!(gaps(spec(), 4, &[]), ["3 moves to 5"]);
         for earlier in [run(Trigger::Schedule, 3), Run { moved_from: Some(day(3)), ..run(Trigger::Schedule, 2) }] {
             assert_eq!([4, 6].map(|last| gaps(spec(), last, std::slice::from_ref(&earlier)).len()), [0, 0]);

@@ -48,17 +48,20 @@ impl Ledger {
         self.leave_skip(turn, skip, at, |row| (row.id, row.error) = (id, Some(cause)));
     }
 
-    /// Stores a move that a lost ledger would have decided (PROTOCOL A5). If it is too late for that, the fire is missed.
+    /// Stores a move that a lost ledger would have decided (PROTOCOL A5). If this one has passed its new instant, the fire is missed.
     pub(crate) fn move_late(&mut self, turn: &mut Turn, moved: &Move, at: UnixMs) {
         let Move { job_id: job, from, to, .. } = *moved;
+        let missed = |at| Skip { job, from: at, to: at, count: 1, reason: Reason::Missed };
         let marks = self.marks(job);
         if !self.has_job(job) || marks.moves_from.contains_key(&from) {
             return;
-        }
-        if to <= self.decided_up_to(job) || marks.moves_to.contains_key(&to) {
-            return self.decide_skip(turn, &Skip { job, from, to: from, count: 1, reason: Reason::Missed }, at);
+        } else if marks.moves_to.contains_key(&to) {
+            return self.decide_skip(turn, &missed(from), at);
         }
         self.keep_move(moved);
+        if Some(to) > self.health().heir_after() && to <= self.decided_up_to(job) {
+            self.decide_skip(turn, &missed(to), at);
+        }
         turn.touch(Effect::Job(job));
         self.last_change = turn.index;
     }
