@@ -227,6 +227,11 @@ impl Ledger {
     pub fn number(&self) -> u64 {
         self.number
     }
+    /// The number of a ledger is the time of its founding (PROTOCOL C7).
+    #[doc(hidden)]
+    pub fn founded_at(&self) -> UnixMs {
+        UnixMs(self.number as i64)
+    }
     pub fn level(&self) -> u32 {
         self.level.max(1)
     }

@@ -18,7 +18,7 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::schedule::ZoneDataVersion;
 use chrono_flow_model::worker::NodeVersion;
-use chrono_flow_model::{NodeId, Trouble, UnixMs};
+use chrono_flow_model::{NodeId, Trouble};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -153,8 +153,8 @@ impl EngineState {
             found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
         }
         self.trouble_facts.since.locked().date(&mut found);
-        // The hold began with the ledger, whose number is the time of its founding.
-        found.iter_mut().filter(|trouble| trouble.code == "on_hold").for_each(|hold| hold.since = now.min(UnixMs(ledger.number() as i64)));
+        // The hold began with the ledger.
+        found.iter_mut().filter(|trouble| trouble.code == "on_hold").for_each(|hold| hold.since = now.min(ledger.founded_at()));
         found
     }
 }

@@ -85,8 +85,8 @@ impl Reader<'_> {
     fn has_lost_retry(&self, family: &Family) -> bool {
         let attempts_max = |run: &Run| self.ledger.job(run.job_id).map_or(0, |job| job.spec.retry.max_attempts);
         let mut failed = family.runs.iter().filter(|run| matches!(run.state, RunState::Failed | RunState::TimedOut) && !run.has_parts());
-        // The number of a ledger is the time of its founding. This one has seen later ends itself.
-        let founded_at = UnixMs(self.ledger.number() as i64);
+        // This ledger has seen later ends itself.
+        let founded_at = self.ledger.founded_at();
         failed.any(|run| {
             run.finished_at < Some(founded_at)
                 && run.attempt < attempts_max(run)

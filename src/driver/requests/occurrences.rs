@@ -185,6 +185,11 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
             "the history has no runs of the other steps for this time",
             "Repeat or backfill the whole flow",
         ),
+        Objection::FlowUnknown => FlowError::new(
+            "history_unknown",
+            "the history does not say whether this manual run had later steps",
+            "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
+        ),
         Objection::ValueGone(step, name) => FlowError::new(
             "values_gone",
             format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),

@@ -128,6 +128,13 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
         site.ends(job, due, "unknown");
         assert_listed_as_unknown(&site, job);
     }
+
+    // Nobody knows whether the root ran with its flow.
+    let (root, due) = work[1];
+    site.clear(root, "hold");
+    assert_eq!(site.ask("repeat", root, due, json!({}), 409)["code"], "history_unknown");
+    site.ask("repeat", root, due, json!({"from": root}), 202);
+    site.ends("b/step", due, "done");
 }
 
 #[test]

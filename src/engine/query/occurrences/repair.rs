@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
-use chrono_flow_model::occurrences::history::{Family, has_steps, parts_of};
+use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
 use chrono_flow_model::{
     JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, WorkerId,
 };
+
+use super::live::Today;
 
 /// A repair that was checked, and has not begun.
 #[derive(Clone, Debug)]
@@ -35,6 +37,8 @@ pub enum Objection {
     NoSuchStep,
     /// The history lacks the runs of some steps.
     StepsUnknown,
+    /// The record does not say whether this manual run had later steps.
+    FlowUnknown,
     /// A step, and its parameter.
     ValueGone(String, String),
     /// This target may have started the run. The history does not keep the variables of its message.
@@ -66,6 +70,8 @@ impl Planner<'_> {
             return Err(Objection::SeveralTimes(count));
         } else if self.counted(root.job_id).and_then(|run| run.flow.as_ref()).is_some_and(|place| place.step > 0) {
             return Err(Objection::StepsUnknown);
+        } else if self.may_have_lost_steps() && !matches!(asked, RepairRequest::RepeatFrom(job) if job == root.job_id) {
+            return Err(Objection::FlowUnknown);
         }
         let action = match asked {
             RepairRequest::Repeat => RepairAction::RepeatFrom(root.job_id),
@@ -135,6 +141,16 @@ impl Planner<'_> {
                 overtaken: Vec::new(),
             }),
         })
+    }
+
+    /// Whether only a backup or a worker has told of a manual run. Neither knows whether it began a flow (PROTOCOL A6, C7).
+    fn may_have_lost_steps(&self) -> bool {
+        let Occurrence { job_id, due_at, is_manual, .. } = *self.root;
+        let is_from_hearsay = |run: &Run| run.flow.is_none() && (run.trigger != Trigger::Manual || run.decided_at.is_none());
+        is_manual
+            && due_at < self.ledger.founded_at()
+            && Today(self.ledger).had_children(job_id, due_at)
+            && self.family.runs.iter().all(is_from_hearsay)
     }
 
     fn starting_target(&self) -> Option<String> {
@@ -207,7 +223,7 @@ impl Planner<'_> {
     /// A flow for an occurrence that has none, or that runs anew as a whole.
     fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
-        let had_steps = !self.root.is_manual || self.family.runs.iter().any(has_steps);
+        let had_steps = !self.root.is_manual || self.family.runs.iter().any(has_steps) || self.may_have_lost_steps();
         let mut steps = self.ledger.new_steps(root.job_id, had_steps);
         let is_whole = action.job() == Some(root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
         if !is_whole {

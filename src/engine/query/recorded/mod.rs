@@ -56,8 +56,7 @@ fn json(value: &impl Serialize) -> String {
 
 /// The settings that this ledger could not import, and that nobody has set again.
 pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
-    // The number of a ledger is the time of its founding.
-    let origin = (now.since(UnixMs(ledger.number() as i64)) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
+    let origin = (now.since(ledger.founded_at()) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
     origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(seal::in_words).collect()
 }
 

@@ -74,7 +74,9 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     // If this time is undone already, the ledger has seen all later successes.
     let is_known = ledger.health().of(work.job()).is_some_and(|health| health.left().any(|times| times.contains(work.due())));
     ledger.work.health.fail(work.job(), work.undone());
-    if !is_known && (work.origin != Origin::Live || work.is_manual) {
+    // A worker can bring a run of a lost ledger after later ones have succeeded.
+    let is_brought_late = work.due() < ledger.founded_at() && !ledger.health().is_heir();
+    if !is_known && (work.origin != Origin::Live || work.is_manual || is_brought_late) {
         ledger.work.health.doubt(work.job());
     }
     Alarms(ledger).raise(work, event);
