@@ -117,7 +117,7 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
     let mut is_bounded = false;
     for _ in 0..PASSED_MAX {
         let Some(mut due) = agenda.newest_run(time).filter(|due| !is_bounded || Some(origin(*due)) > previous) else { break };
-        let is_edited = origin(due) <= edited_at(&reader.ledger, &root);
+        let is_edited = origin(due).min(due.at) <= edited_at(&reader.ledger, &root);
         if is_edited && due.moved_from.is_some() && !was_moved(reader, &root, due).await {
             due = Due { at: origin(due), moved_from: None };
         }
@@ -164,9 +164,15 @@ async fn was_moved(reader: &mut Reader<'_>, root: &Job, due: Due) -> bool {
         return true;
     }
     match between(reader, root.id, origin(due), origin(due)).await.pop() {
-        Some(fire) => fire.cause == Some(Cause::Superseded),
+        // A run that was decided before the edit has not done the work of a fire that is merged into it later.
+        Some(fire) => fire.cause == Some(Cause::Superseded) && (due.at > origin(due) || stands_for(&reader.ledger, root.id, due)),
         None => between(reader, root.id, due.at, due.at).await.pop().is_some_and(|it| it.moved_from == due.moved_from),
     }
+}
+
+fn stands_for(ledger: &Ledger, root: JobId, due: Due) -> bool {
+    let own = Due { at: due.at, moved_from: None };
+    ledger.packed_job(root).is_some_and(|root| ledger.days().origin_of(root, own, None) >= origin(due))
 }
 
 /// Whether the ledger knows of scheduled work for one of these times.

@@ -124,7 +124,8 @@ impl<'a> Truth<'a> {
             return false;
         }
         let began = self.tries(job, due).first().map_or(due, |first| first.started.min(due));
-        let last_began = self.tries(job, due).last().map_or(Ms::MAX, |last| last.started);
+        // A run without its flow is all the work if the steps are deleted before its end.
+        let last_began = self.tries(job, due).last().map_or(Ms::MAX, |last| if last.flow.is_none() { last.ended } else { last.started });
         let mut joined = BTreeSet::from([job]);
         for step in self.flow(job).filter(|step| self.root(job) == job && *step != job) {
             let existed = self.story.jobs[&step][0].at + AHEAD_MS < began && self.deleted_at(step).is_none_or(|at| at > last_began);
