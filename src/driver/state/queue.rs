@@ -147,6 +147,11 @@ impl NextEntry {
             }
             let Some(request) = from.pop_front() else { return };
             (count, bytes) = (more, heavier);
+            // A record of the audit is about the command before it. One that stands alone gets a command that changes nothing.
+            if matches!(request.commands.first(), Some(Command::Audit(_))) {
+                self.callers.callers.push((1, oneshot::channel().0));
+                self.commands.push(Command::ForgetAudit { up_to: 0 });
+            }
             self.callers.callers.push((request.commands.len(), request.answer));
             self.commands.extend(request.commands);
         }
@@ -230,6 +235,24 @@ mod tests {
         let count = entry.commands.len();
         assert!((1..20).contains(&count) && encode_entry(&entry.commands).len() <= 2 * ENTRY_BYTES_MAX, "{count} jobs");
         assert_eq!(queue.len(), 20 - count);
+    }
+
+    #[test]
+    fn a_record_that_stands_alone_is_kept_whatever_shares_its_entry() {
+        let request = chrono_flow_ledger::Request { id: uuid::Uuid::from_u128(1), is_named: false };
+        let at = chrono_flow_model::UnixMs(0);
+        let audit =
+            chrono_flow_ledger::Audit { request, at, actor: "".into(), address: "".into(), action: "backup".into(), object: "".into() };
+        let mut queue = Queue::default();
+        let (answer, mut answered) = oneshot::channel();
+        queue.push(Request { commands: vec![Command::Audit(Box::new(audit))], answer });
+        let mut entry = NextEntry { commands: vec![Command::Close { at, runs: Vec::new() }], ..NextEntry::default() };
+        queue.fill(&mut entry, true);
+
+        let mut ledger = chrono_flow_ledger::Ledger::default();
+        entry.callers.answer(1, 1, ledger.apply(1, entry.commands, &mut Vec::new()));
+        assert_eq!(Vec::from_iter(ledger.audit().map(|record| record.action)), ["backup".into()]);
+        assert_eq!(answered.try_recv().unwrap().unwrap().replies, [Reply::Done]);
     }
 
     #[test]
