@@ -36,6 +36,14 @@ fn ticks(api: &Api) -> (Vec<Value>, usize) {
     (rows, gaps)
 }
 
+/// The fires without a record get one row, and none is caught up. Returns the rows of `tick`.
+#[track_caller]
+fn check_outage_is_unknown(api: &Api) -> Vec<Value> {
+    let rows = eventually("the gap gets its row", || Some(ticks(api)).filter(|(_, gaps)| *gaps == 0)).0;
+    assert_eq!(rows.iter().filter(|row| row["reason"] == "unknown").count(), 1, "{rows:#?}");
+    rows
+}
+
 #[test]
 fn log_and_journal_move_aside_and_the_reports_name_what_is_lost() {
     let stored = Stored::of(BUSY);
@@ -85,7 +93,7 @@ fn without_its_log_the_database_opens_and_no_fire_repeats() {
     fs::remove_dir_all(standalone.path("raft")).unwrap();
     let api = standalone.start();
     check_whole(&api, &stored.said("standalone"));
-    assert_eq!(ticks(&api).1, 1);
+    check_outage_is_unknown(&api);
     assert!(report(&standalone.node, "log").contains("nobody knows which fires release 1 has run"));
 }
 
@@ -164,8 +172,8 @@ fn a_log_that_lags_does_not_say_alone_where_the_schedules_go_on() {
     cluster.start_all();
     cluster.wait_ready();
     // The fires of the other logs have run, but are not in the history. They must not be caught up.
-    let (rows, gaps) = ticks(&cluster.api());
-    assert!(gaps == 1 && rows.iter().all(|row| row["skipped_count"].is_null()), "{rows:#?}");
+    let rows = check_outage_is_unknown(&cluster.api());
+    assert!(rows.iter().all(|row| row["skipped_count"].is_null() || row["reason"] == "unknown"), "{rows:#?}");
     assert!(report(&cluster.controllers[&1], "log").contains("the logs of most controllers are missing"));
 }
 

@@ -1,9 +1,10 @@
 //! The commands of the ledger, their replies, and their effects.
 //!
-//! - `request`: its id, and its refusals. `occurrences`: the commands of level 7.
+//! - `request`: its id, and its refusals. `occurrences`: the commands of level 7. `skip`: fires that don't run.
 
 mod occurrences;
 mod request;
+mod skip;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ use super::packed::Definition;
 
 pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
 pub use request::{Request, Unfit};
+pub use skip::Skip;
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
 /// the end, with a new level.
@@ -382,17 +384,6 @@ pub enum Fate {
     Defer,
     /// Level 3. Opens a run that starts later than its instant (PROTOCOL B11). It gets a worker shortly before it starts.
     Delay { start_at: UnixMs },
-}
-
-/// Consecutive fires of a job that are skipped. They share one row (PROTOCOL B9).
-#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Skip {
-    pub job: JobId,
-    /// The instants of the first and the last fire.
-    pub from: UnixMs,
-    pub to: UnixMs,
-    pub count: u64,
-    pub reason: Reason,
 }
 
 /// The decision about a waiting fire.

@@ -8,8 +8,8 @@ use crate::groups::Group;
 use crate::occurrences::Awaited;
 use chrono_flow_model::{JobHealth, JobId, Move, Run, RunId, UnixMs, Values, Verdict};
 
-use super::Skip;
 use super::request::Request;
+use super::skip::Skip;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum OccurrenceCommand {

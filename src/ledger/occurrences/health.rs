@@ -20,7 +20,7 @@ pub struct Healths {
     doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.
     pub(crate) is_recalling: bool,
-    /// The first watermark, if a lost ledger may have told those troubles. Ends when this one has taken in the work which that one had open.
+    /// The first watermark, if a lost ledger may have told those troubles. Ends when this one has taken in the open work of that one.
     pub(crate) heir_after: Option<UnixMs>,
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::groups::{End, FlowState, Group, GroupId, Round, RoundKind};
+use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -127,8 +128,8 @@ impl Ledger {
         let started_at = outcome.started_at.unwrap_or(outcome.finished_at);
         let had_steps = self.children_of(run.job).filter_map(|step| self.jobs.get(&step)).any(|step| step.head().created_at < started_at);
         // The retry of a part looks like any other, once an edit has removed `fan_out`.
-        let may_be_part =
-            || run.trigger == Trigger::Retry && self.jobs.get(&run.job).is_some_and(|job| job.head().effective_from >= run.scheduled_at);
+        let is_edited = |job: &PackedJob| job.head().revision > 1 && job.head().effective_from >= run.scheduled_at;
+        let may_be_part = || run.trigger == Trigger::Retry && self.jobs.get(&run.job).is_some_and(is_edited);
         let is_adopted = self.work.adopted.contains_key(&run.id);
         is_adopted && (had_steps && !self.is_step(run.job) || may_be_part()) || self.is_stray_part(run)
     }
