@@ -36,11 +36,12 @@ fn ticks(api: &Api) -> (Vec<Value>, usize) {
     (rows, gaps)
 }
 
-/// The fires without a record get one row, and none is caught up. Returns the rows of `tick`.
+/// The fires without a record are not caught up. They are one gap, until a ledger that began at level 7 gives that an unknown row. Returns
+/// the rows of `tick`.
 #[track_caller]
 fn check_outage_is_unknown(api: &Api) -> Vec<Value> {
-    let rows = eventually("the gap gets its row", || Some(ticks(api)).filter(|(_, gaps)| *gaps == 0)).0;
-    assert_eq!(rows.iter().filter(|row| row["reason"] == "unknown").count(), 1, "{rows:#?}");
+    let (rows, gaps) = ticks(api);
+    assert_eq!(gaps + rows.iter().filter(|row| row["reason"] == "unknown").count(), 1, "{rows:#?}");
     rows
 }
 
