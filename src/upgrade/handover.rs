@@ -113,7 +113,7 @@ impl Handover {
         let mut losses = Vec::new();
         if !self.is_complete {
             let why = "the logs of most controllers are missing, so nobody knows which fires release 1 has run";
-            losses.push(format!("the fires since it stopped: {why}. They don't run, and have no row in the history"));
+            losses.push(format!("the fires since it stopped: {why}. They don't run"));
         }
         let Some(log) = &self.newest else { return losses };
         if let count @ 1.. = self.lacking_changes(log) {
