@@ -1,6 +1,6 @@
 //! The health of jobs over minutes: work that hangs, late successes, and the rise to level 7. Level 6 shows what each rule prevents.
 
-use chrono_flow_ledger::{Closing, Command, Ledger, OccurrenceCommand};
+use chrono_flow_ledger::{Closing, Command, Ledger, OccurrenceCommand, OpenRun, Repair, RepairAction, Request};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Edge, Event, FanOut, JobId, JobSpec, Need, Notify, On, OnWorkerLost, Outcome, Overlap, Reason, RunState};
 
@@ -113,12 +113,51 @@ fn a_failure_is_told_and_counted_although_its_last_retry_is_always_replaced() {
     }
 }
 
+fn close(world: &mut World, run: &OpenRun, state: RunState) {
+    let reason = (state == RunState::Lost).then_some(Reason::WorkerLost);
+    let outcome = Outcome { started_at: Some(run.start_at), ..Outcome::unstarted(state, reason, world.now) };
+    world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run: run.id, epoch: run.epoch, outcome }] }]);
+}
+
 /// Loses the run of a job. Its worker then brings a success, before a retry can get a worker.
 fn succeed_late(world: &mut World, id: JobId) {
     let run = world.ledger.open_runs_of(id).next().unwrap().clone();
-    for (state, reason) in [(RunState::Lost, Some(Reason::WorkerLost)), (RunState::Succeeded, None)] {
-        let outcome = Outcome { started_at: Some(run.start_at), ..Outcome::unstarted(state, reason, world.now) };
-        world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run: run.id, epoch: run.epoch, outcome }] }]);
+    close(world, &run, RunState::Lost);
+    close(world, &run, RunState::Succeeded);
+}
+
+#[test]
+fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
+    for (is_repeat, is_during_repair, repairs) in [(false, false, 1), (false, true, 1), (true, false, 2), (true, true, 2)] {
+        let mut world = world(7);
+        let root = world.create(minutely("r", Overlap::Allow), GOOD);
+        let lost = world.create(step("s", "r"), HANGS);
+        world.run_to(DAY + 65_000);
+        let run = world.ledger.open_runs_of(lost).next().unwrap().clone();
+        let (at, flow) = (world.now, world.ledger.flow_of(run.id).unwrap());
+        close(&mut world, &run, RunState::Lost);
+
+        let repair = |world: &mut World, number, action| {
+            let request = Request { id: uuid::Uuid::from_u128(number), is_named: false };
+            let repair = Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() };
+            world.apply(vec![Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))]);
+        };
+        for number in 1..=repairs {
+            repair(&mut world, number, if is_repeat { RepairAction::RepeatFrom(root) } else { RepairAction::Resume { from: None } });
+            if is_during_repair && number == repairs {
+                close(&mut world, &run, RunState::Succeeded);
+                world.ledger = Ledger::decode(&world.ledger.encode()).unwrap();
+            }
+            world.apply(vec![Command::Cancel { at, run: flow, reason: Reason::Requested }]);
+        }
+        if !is_during_repair {
+            close(&mut world, &run, RunState::Succeeded);
+        }
+        assert_eq!(told(&world), ["failure s", "recovery s"]);
+        assert_eq!(world.ledger.health(), Ledger::default().health());
+
+        repair(&mut world, 9, RepairAction::Resume { from: None });
+        assert_eq!(world.ledger.open_flows().count(), 0, "no step is left to run");
     }
 }
 

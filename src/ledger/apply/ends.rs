@@ -163,13 +163,15 @@ impl Ledger {
         place.0
     }
 
-    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
+    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, mut row: Run) -> Reply {
         if self.open.contains_key(&row.id) {
             return Reply::Refused;
         }
         if row.state == RunState::Succeeded {
-            let member = self.member_of_row(&row);
-            self.take_late_success(turn, at, &row, member);
+            if self.had_lost_flow(&row) {
+                row.reason = Some(Reason::FlowLost);
+            }
+            let member = self.take_late_success(turn, at, &row);
             if member.is_none() && self.is_of_schedule(&row) {
                 self.cover_lone(turn, row.job_id, row.scheduled_at);
             }
@@ -186,8 +188,10 @@ impl Ledger {
         Reply::Done
     }
 
-    /// A lost run has succeeded (PROTOCOL F3). Its retry is dropped, unless a worker has it.
-    fn take_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: &Run, member: Option<(GroupId, usize)>) {
+    /// A lost run has succeeded (PROTOCOL F3). Its retry is dropped, unless a worker has it. Returns its place in a group.
+    pub(super) fn take_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: &Run) -> Option<(GroupId, usize)> {
+        self.flows.undo_unstarted_repair(turn, row);
+        let member = self.member_of_row(row);
         let retry = self.open_runs_of(row.job_id).find(|run| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry).cloned();
         let has_ended =
             |ledger: &mut Ledger, place: &(GroupId, usize)| ledger.flows.member_mut(*place).is_some_and(|member| member.end.is_some());
@@ -213,6 +217,7 @@ impl Ledger {
         if judges && retry.is_none() && is_news {
             Ends(self).judge_late_success(turn, at, Arc::new(row.clone()), member);
         }
+        member
     }
 
     // ---- retries

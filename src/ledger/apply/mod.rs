@@ -170,7 +170,7 @@ impl Ledger {
             row.worker_id = self.bound_to(run.id).cloned();
         }
         row.close(outcome);
-        if outcome.state == RunState::Succeeded && self.has_lost_flow(run, outcome) {
+        if outcome.state == RunState::Succeeded && self.has_lost_flow(run, &row) {
             row.reason = Some(Reason::FlowLost);
         }
         self.note_end(turn, run, outcome);

@@ -3,8 +3,9 @@
 use chrono_flow_model::runs::flow::{flow_result, is_failed_part};
 use chrono_flow_model::{Cause, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, UnixMs, Verdict};
 
+use super::group::{End, Group, Member};
 use super::round::RoundKind;
-use super::state::{End, FlowState, Group, GroupId, Member};
+use super::state::{FlowState, GroupId};
 
 /// The result of a fan-out names this many of its failed parts.
 const NAMED_MAX: usize = 5;

@@ -1,16 +1,15 @@
 //! The current go at a flow: its first one, or a repair.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::packed::PackedJob;
-use chrono_flow_model::{JobId, RunId, UnixMs, Values};
+use chrono_flow_model::{JobId, Run, RunId, UnixMs, Values};
 
-/// An invariant of the ledger that does not hold. `apply` goes on, and the cluster gets a trouble.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Broken(pub &'static str);
+use super::group::Group;
 
 /// A format of level 7.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -39,6 +38,16 @@ pub(crate) struct Round {
     pub found_by: Option<RunId>,
     /// The root as it was, if it was deleted, or an edit may have changed its day. So all steps have the same day.
     pub first_root: Option<PackedJob>,
+    /// Only until a repair has run.
+    pub unreplaced: Option<Unreplaced>,
+}
+
+/// A flow with a lost step, as it was before its repair. A late success of that step counts if no repair starts (PROTOCOL F3, K1).
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub(crate) struct Unreplaced {
+    pub flow: Arc<Group>,
+    /// The successes that have arrived while the repair was open, with their values.
+    pub late: Vec<(Arc<Run>, Values)>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

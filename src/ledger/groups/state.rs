@@ -1,22 +1,19 @@
-//! The groups of the ledger, their members, and the places of runs in them.
+//! The groups of the ledger, and the places of runs in them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
-use chrono_flow_model::{JobId, Membership, Reason, Revision, RunId, RunState, StepEdge, UnixMs, Values, WorkerId};
+use chrono_flow_model::{JobId, Membership, RunId, UnixMs};
 
 use crate::maps::within;
 use crate::messages::read_map;
 use crate::ties::Ties;
 
-use super::round::{Broken, Round};
-
-/// The approximate size of a member in memory, without its texts and edges.
-const MEMBER_BYTES: usize = 250;
+use super::group::{Broken, Group, Member};
+use super::round::Round;
 
 /// The part of the ledger for flows and locks. A format of level 5, except for the indexes, which are built anew from a snapshot.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -70,53 +67,6 @@ pub(crate) struct GroupId {
     pub step: Option<u32>,
 }
 
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Group {
-    pub scheduled_at: UnixMs,
-    /// Steps come after their parents. Parts are in the order of shards, or of the names of workers.
-    pub members: Vec<Arc<Member>>,
-    /// The maximum number of open members.
-    pub window: Option<u32>,
-    pub failures_max: Option<u32>,
-    /// The parameters of the root, or of all parts.
-    pub parameters: Option<Arc<Values>>,
-    /// Set when nothing more may start: the end of the members that have not started.
-    pub stop: Option<(RunState, Reason)>,
-    pub resumes: u32,
-    pub ended_at: Option<UnixMs>,
-}
-
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct Member {
-    pub job: JobId,
-    /// Name and revision when the group began, for the row of a job that is deleted meanwhile.
-    pub name: Arc<str>,
-    pub revision: Revision,
-    pub worker: Option<WorkerId>,
-    pub after: Vec<StepEdge>,
-    /// A parent that can't run, because it or one of its ancestors was deleted.
-    pub missing_parent: Option<Box<str>>,
-    /// The newest attempt. None while the member is pending.
-    pub run: Option<RunId>,
-    /// Set when the member has ended for good.
-    pub end: Option<End>,
-    /// The newest attempt that has ended, also from before a resume. Unlike `end`, it follows a late outcome (PROTOCOL F3).
-    /// From level 7 on, a retry that never started changes only its number.
-    pub last: Option<End>,
-    /// None for a name on which the parts disagree.
-    pub values: BTreeMap<String, Option<String>>,
-}
-
-#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
-pub struct End {
-    pub run: RunId,
-    pub attempt: u32,
-    pub state: RunState,
-    pub reason: Option<Reason>,
-    pub started_at: Option<UnixMs>,
-    pub finished_at: UnixMs,
-}
-
 /// The place of a run in its group. Its retries share it.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Seat {
@@ -144,52 +94,6 @@ impl GroupId {
 
     pub fn of_parts(flow: RunId, step: u32) -> GroupId {
         GroupId { flow, step: Some(step) }
-    }
-}
-
-impl Group {
-    #[doc(hidden)]
-    pub fn new(scheduled_at: UnixMs, members: Vec<Arc<Member>>) -> Group {
-        Group { scheduled_at, members, window: None, failures_max: None, parameters: None, stop: None, resumes: 0, ended_at: None }
-    }
-
-    pub(crate) fn member(&self, number: usize) -> Result<&Arc<Member>, Broken> {
-        self.members.get(number).ok_or(Broken("a step or a part is missing"))
-    }
-
-    /// The root of a flow, or the job of all parts.
-    pub fn job(&self) -> JobId {
-        self.members.first().map(|member| member.job).unwrap_or_default()
-    }
-
-    pub fn ends(&self) -> impl Iterator<Item = End> {
-        self.members.iter().filter_map(|member| member.end)
-    }
-
-    pub(crate) fn bytes(&self) -> u64 {
-        let of_member = |member: &Arc<Member>| MEMBER_BYTES + member.name.len() + size_of_val(&member.after[..]) + member.values_bytes();
-        let parameters = self.parameters.iter().flat_map(|given| given.iter()).map(|(name, value)| name.len() + value.len());
-        self.members.iter().map(of_member).chain(parameters).sum::<usize>() as u64
-    }
-}
-
-impl Member {
-    pub fn open_run(&self) -> Option<RunId> {
-        self.run.filter(|_| self.end.is_none())
-    }
-
-    pub fn has_succeeded(&self) -> bool {
-        self.end.is_some_and(|end| end.state == RunState::Succeeded)
-    }
-
-    /// Makes the member pending again, unless it has succeeded and need not run anew.
-    pub(crate) fn reopen(&mut self, is_anew: bool) {
-        self.end = self.last.filter(|last| last.state == RunState::Succeeded && !is_anew);
-        self.run = self.end.map(|end| end.run);
-    }
-
-    pub(crate) fn values_bytes(&self) -> usize {
-        self.values.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, String::len)).sum()
     }
 }
 

@@ -4,7 +4,7 @@ use chrono_flow_model::runs::flow::is_failed_part;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Reason, RunId, RunState, StepEdge};
 
-use super::state::{Group, Member};
+use super::group::{Group, Member};
 
 impl Group {
     /// After more than `failures_max` failures, no further part starts.

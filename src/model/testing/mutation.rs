@@ -102,6 +102,8 @@ pub enum Mutation {
     BeginsWithoutSettings,
     /// PROTOCOL A5: the fires between a lost ledger and the new one get no row.
     LeavesGaps,
+    /// PROTOCOL C7: the loss of a run replaces the outcome that an earlier ledger has recorded.
+    LossReplacesOutcome,
     /// PROTOCOL F8: the seal of the whole set is not checked, so an old row counts again.
     SetNotSealed,
     /// PROTOCOL G1: the others listen to a voter with a wiped disk.
@@ -182,6 +184,8 @@ pub enum Mutation {
     SkippedStepIsDone,
     /// PROTOCOL K1: in the history, a try that never started replaces the one before it.
     UnstartedTryCounts,
+    /// PROTOCOL K1: after a repair that never started, the ledger ignores the late success of a lost step.
+    UnstartedRepairReplaces,
     /// PROTOCOL K2: a success ends a trouble although a later occurrence has failed.
     AnySuccessRecovers,
     /// PROTOCOL K2: snapshots lack the health of jobs.

@@ -8,7 +8,7 @@ use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Membership, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {
     /// The place of a run that is open or not recorded yet.
@@ -121,17 +121,25 @@ impl Ledger {
 
     /// Whether the other parts or the later steps of a run were lost with a ledger (PROTOCOL C7). Only that ledger knew when a step joined
     /// its root, so all count that existed at the start. Nor does a worker know whether a manual run had a flow.
-    pub(crate) fn has_lost_flow(&self, run: &OpenRun, outcome: &Outcome) -> bool {
+    pub(crate) fn has_lost_flow(&self, run: &OpenRun, row: &Run) -> bool {
         if self.level() < OCCURRENCES || self.membership(run.id).is_some() {
             return false;
         }
-        let started_at = outcome.started_at.unwrap_or(outcome.finished_at);
-        let had_steps = self.children_of(run.job).filter_map(|step| self.jobs.get(&step)).any(|step| step.head().created_at < started_at);
+        self.work.adopted.contains_key(&row.id) && self.may_have_had_flow(row) || self.is_stray_part(run)
+    }
+
+    /// The same for a run that was given up, and has turned out to be a success (PROTOCOL F3).
+    pub(crate) fn had_lost_flow(&self, row: &Run) -> bool {
+        self.level() >= OCCURRENCES && row.started_at.is_some_and(|at| at < self.founded_at()) && self.may_have_had_flow(row)
+    }
+
+    fn may_have_had_flow(&self, row: &Run) -> bool {
+        let started_at = row.started_at.or(row.finished_at);
+        let mut steps = self.children_of(row.job_id).filter_map(|step| self.jobs.get(&step));
+        let had_steps = steps.any(|step| Some(step.head().created_at) < started_at);
         // The retry of a part looks like any other, once an edit has removed `fan_out`.
-        let is_edited = |job: &PackedJob| job.head().revision > 1 && job.head().effective_from >= run.scheduled_at;
-        let may_be_part = || run.trigger == Trigger::Retry && self.jobs.get(&run.job).is_some_and(is_edited);
-        let is_adopted = self.work.adopted.contains_key(&run.id);
-        is_adopted && (had_steps && !self.is_step(run.job) || may_be_part()) || self.is_stray_part(run)
+        let is_edited = |job: &PackedJob| job.head().revision > 1 && job.head().effective_from >= row.scheduled_at;
+        had_steps && !self.is_step(row.job_id) || row.trigger == Trigger::Retry && self.jobs.get(&row.job_id).is_some_and(is_edited)
     }
 }
 

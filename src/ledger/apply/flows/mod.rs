@@ -5,7 +5,7 @@
 //!
 //! - Configuration: `graph` reads the edges between jobs, and `bind` checks and writes them.
 //! - Groups: `begin` opens them, `members` follows their runs, `release` opens the next ones, and `result` ends them. `resume` keeps
-//!   flows with work left. `values` hands text from step to step.
+//!   flows with work left. `late` corrects a lost member. `values` hands text from step to step.
 //! - `overlap` and `admit` check whether a run may get a worker.
 //! - `roots` stretches the run of a root over its flow, for messages.
 
@@ -13,6 +13,7 @@ mod admit;
 mod begin;
 mod bind;
 mod graph;
+mod late;
 mod members;
 mod overlap;
 mod release;

@@ -2,22 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::apply::turn::Turn;
-use crate::groups::{End, FlowState, Group, GroupId, Member};
+use crate::groups::{FlowState, Group};
 use crate::state::Ledger;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{Epoch, Run, RunId, UnixMs, limits};
+use chrono_flow_model::{RunId, UnixMs, limits};
 
 impl Ledger {
-    /// The member whose newest result is this row. The run may be recorded, and so have no seat.
-    pub(crate) fn member_of_row(&self, row: &Run) -> Option<(GroupId, usize)> {
-        let newest = |member: &Member| if self.level() >= OCCURRENCES { member.counted() } else { member.end }.or(member.last);
-        let has_it = |member: &Arc<Member>| newest(member).is_some_and(|end| end.run == row.id);
-        let mut groups = self.flows.groups.iter().filter(|(_, group)| group.scheduled_at == row.scheduled_at);
-        groups.find_map(|(id, group)| Some((*id, group.members.iter().position(has_it)?)))
-    }
-
     /// Forgets the oldest flows beyond the limits. The watermark tells their age, because only good clocks move it.
     pub(crate) fn expire_flows(&mut self) {
         while let Some((ended_at, flow)) = self.flows.kept.get_min().copied()
@@ -39,20 +29,6 @@ impl Ledger {
 }
 
 impl FlowState {
-    /// A lost member has turned out to be a success (PROTOCOL F3). Neither its retry nor a resume must repeat it.
-    pub(crate) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
-        let attempt = self.member_mut(place)?.last?.attempt;
-        let values = turn.values.range((row.id, 0)..=(row.id, Epoch::MAX)).flat_map(|(_, values)| values.clone()).collect();
-        // The values change the size of a kept flow.
-        let ended_at = self.flow(id.flow)?.ended_at;
-        ended_at.into_iter().for_each(|at| self.stop_keeping(at, id.flow));
-        let has_room = self.merge_values(id.flow, id.step.unwrap_or(number as u32), values);
-        ended_at.into_iter().for_each(|at| self.keep_flow(at, id.flow));
-        let end = End { run: row.id, attempt, state: row.state, reason: None, started_at: row.started_at, finished_at: row.finished_at? };
-        self.member_mut(place).filter(|_| has_room)?.last = Some(end);
-        Some(())
-    }
-
     pub(super) fn keep_flow(&mut self, ended_at: UnixMs, flow: RunId) {
         self.kept.insert((ended_at, flow));
         self.kept_bytes += self.bytes_of(flow);
@@ -64,8 +40,9 @@ impl FlowState {
     }
 
     fn bytes_of(&self, flow: RunId) -> u64 {
-        self.groups_of(flow).map(|(_, group)| group.bytes()).sum::<u64>()
-            + self.round(flow).parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
+        let round = self.round(flow);
+        self.groups_of(flow).map(|(_, group)| group).chain(round.unreplaced.iter().map(|it| &it.flow)).map(|it| it.bytes()).sum::<u64>()
+            + round.parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
     }
 
     /// The kept flow that has replaced this one as the result of its occurrence.

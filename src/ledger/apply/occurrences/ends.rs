@@ -119,7 +119,7 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
         origin: backfill.map_or(Origin::Live, Origin::Backfill),
         is_manual,
         is_partial: is_manual && (ledger.children_of(job).next().is_some() || ledger.is_step(job)),
-        // A late success has no `flow_lost` (PROTOCOL C7, F3).
+        // The late success of a root whose flow is no longer kept (PROTOCOL F3).
         ..Work::of(row, if has_steps && !is_manual && verdict == Verdict::DONE { Verdict::NO_RECORD } else { verdict }, at)
     };
     judge(ledger, turn, &work);

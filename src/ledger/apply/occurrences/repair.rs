@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::{PastFlow, Repair, RepairAction, Reply, Request, Unfit};
-use crate::groups::{Group, GroupId, Member, Round, RoundKind};
+use crate::groups::{Group, GroupId, Member, Round, RoundKind, Unreplaced};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -140,7 +140,10 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     let mut round =
         Round { has_run: false, is_overtaken, overtaken_steps: overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
-        (Some(ended_at), _) => ledger.flows.stop_keeping(ended_at, id),
+        (Some(ended_at), _) => {
+            ledger.flows.stop_keeping(ended_at, id);
+            round.unreplaced = round.unreplaced.or_else(|| Unreplaced::of(&flow));
+        }
         (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
             round = Round {
