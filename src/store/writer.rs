@@ -16,6 +16,10 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Claims the database for the ledger with this number. From now on, ledgers with a lower number can't write (PROTOCOL A5, F1). The
     /// first claim sets both lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
     async fn claim(&self, ledger: u64) -> Result<Claim>;
+    /// Raises `Claim::newest_job` to this id, so that the ids of a later ledger begin after those of this one (PROTOCOL A5).
+    async fn reserve_jobs(&self, _up_to: JobId) -> Result<()> {
+        Ok(())
+    }
     /// Jobs with ids greater than `after`, for a new ledger. For a row that can't be read, returns the reason.
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
     /// Checks that the database can write and sync. Changes nothing.
@@ -68,7 +72,7 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
 /// The state of the database when a ledger has claimed it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Claim {
-    /// The highest id of all jobs, including deleted ones. 0 if there was none.
+    /// The highest id of all jobs, including deleted and reserved ones. 0 if there was none.
     pub newest_job: i64,
 }
 

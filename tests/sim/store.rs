@@ -11,10 +11,9 @@ use chrono_flow_model::{
     AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };
 use chrono_flow_rpc::auth::secret::ClusterSecret;
-use chrono_flow_store::released::Store;
 use chrono_flow_store::{
-    ChangeRecord, Claim as Standing, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor,
-    RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
+    ChangeRecord, Claim as Standing, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch,
+    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
 };
 
 use crate::random::Random;
@@ -55,9 +54,12 @@ pub struct Kept {
     runs_at: u64,
     /// Includes deleted jobs.
     jobs: BTreeMap<JobId, (Place, JobRecord)>,
+    revisions: BTreeMap<(JobId, Revision), JobRecord>,
+    reserved: JobId,
     pub rows: BTreeMap<RunId, (Place, Run)>,
+    pub replaced_by_loss: Vec<Run>,
     outputs: BTreeSet<RunId>,
-    /// Only checked. `Store` has no method to read them, so a new ledger searches the rows.
+    /// Only checked, so a new ledger searches the rows.
     pub last_successes: BTreeMap<JobId, (Place, UnixMs)>,
     pub settings: StoredSettings,
     /// Counts the deletions of old history.
@@ -114,7 +116,7 @@ impl Kept {
         if ledger > self.claimed_by {
             (self.claimed_by, self.changes_at, self.runs_at) = (ledger, 0, 0);
         }
-        Ok(Standing { newest_job: self.jobs.keys().last().map_or(0, |id| id.0) })
+        Ok(Standing { newest_job: self.jobs.keys().last().map_or(0, |id| id.0).max(self.reserved.0) })
     }
 
     fn check(&self, ledger: u64) -> Result<()> {
@@ -126,6 +128,7 @@ impl Kept {
     }
 
     fn put(&mut self, place: Place, job: JobRecord) {
+        self.revisions.insert((job.id, job.revision), job.clone());
         if self.jobs.get(&job.id).is_none_or(|(known, older)| (*known, older.revision) <= (place, job.revision)) {
             self.jobs.insert(job.id, (place, job));
         }
@@ -178,7 +181,9 @@ impl Kept {
             let place = (step.ledger, record.ledger_index);
             let known = self.rows.get(&record.run.id).map(|(place, _)| *place);
             if known.is_none_or(|known| known < place) || mutation::is(Mutation::UnguardedRow) {
-                self.rows.insert(record.run.id, (place, record.run));
+                let is_loss = record.run.state == RunState::Lost;
+                let older = self.rows.insert(record.run.id, (place, record.run)).map(|(_, older)| older);
+                self.replaced_by_loss.extend(older.filter(|older| is_loss && older.exit_code.is_some() && older.state != RunState::Lost));
             }
         }
         for (job, due) in batch.last_successes {
@@ -233,7 +238,7 @@ fn not_here<T>() -> Result<T> {
 }
 
 #[async_trait]
-impl Store for Client {
+impl ClusterBinding for Client {
     async fn bind_cluster(&self, _: ClusterId) -> Result<()> {
         not_here()
     }
@@ -243,35 +248,16 @@ impl Store for Client {
     async fn found_cluster(&self, _: ClusterId) -> Result<ClusterId> {
         not_here()
     }
+}
 
-    async fn claim(&self, ledger: u64) -> Result<Standing> {
-        self.call(|kept| kept.claim(ledger)).await
-    }
-    async fn jobs_to_import(&self, after: JobId, _: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
-        self.call(|kept| Ok(kept.jobs().filter(|job| job.id > after).take(JOBS_AT_ONCE).cloned().map(Ok).collect())).await
-    }
-
-    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
-        self.call(|kept| kept.record_changes(step, changes)).await
-    }
-    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
-        self.call(|kept| kept.rewrite_jobs(ledger, at, after, jobs, is_last)).await
-    }
+#[async_trait]
+impl HistoryReader for Client {
     async fn jobs(&self, _: &JobFilter, _: Option<JobId>, _: u32) -> Result<JobPage> {
         not_here()
     }
-    async fn revisions(&self, _: JobId, _: Option<Revision>, _: u32) -> Result<Vec<JobRecord>> {
-        not_here()
-    }
-
-    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
-        let may_change = batch.runs.iter().any(|record| record.run.state == RunState::Lost);
-        let stalls_ms = self.lock().stalls_ms.take_if(|_| may_change);
-        if let Some(ms) = stalls_ms {
-            self.lock().stalled = Some(self.node);
-            tokio::time::sleep(Duration::from_millis(ms)).await;
-        }
-        self.call(|kept| kept.record_runs(step, batch)).await
+    async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>> {
+        let range = (job, 0)..(job, before.unwrap_or(Revision::MAX));
+        self.call(|kept| Ok(kept.revisions.range(range).rev().take(limit as usize).map(|(_, it)| it.clone()).collect())).await
     }
     async fn run(&self, id: RunId) -> Result<Option<Run>> {
         self.call(|kept| Ok(kept.rows.get(&id).map(|(_, run)| run.clone()))).await
@@ -294,25 +280,16 @@ impl Store for Client {
     async fn last_runs(&self, _: &[JobId]) -> Result<Vec<Run>> {
         not_here()
     }
+    async fn last_runs_before(&self, _: &[JobId], _: UnixMs) -> Result<Vec<Run>> {
+        not_here()
+    }
     async fn output(&self, _: RunId, _: u64, _: u32) -> Result<StoredOutput> {
         not_here()
     }
     async fn due_up_to(&self) -> Result<Option<UnixMs>> {
         not_here()
     }
-    async fn add_due(&self, _: Option<UnixMs>, _: UnixMs, _: Vec<(Scope, i32, u64)>) -> Result<bool> {
-        not_here()
-    }
     async fn fates(&self, _: &[Scope], _: i32, _: i32) -> Result<Vec<(usize, i32, Fates)>> {
-        not_here()
-    }
-    async fn unbalanced(&self, _: i32, _: u32) -> Result<Vec<JobId>> {
-        not_here()
-    }
-    async fn past_revisions(&self, _: UnixMs, _: UnixMs, _: (JobId, Revision), _: u32) -> Result<PastPage> {
-        not_here()
-    }
-    async fn add_unexplained(&self, _: Vec<Unexplained>) -> Result<()> {
         not_here()
     }
     async fn unexplained(&self, _: UnixMs, _: UnixMs, _: u32) -> Result<Vec<Unexplained>> {
@@ -326,6 +303,62 @@ impl Store for Client {
         .await
     }
     async fn usual_ms(&self, _: &[JobId], _: JobId, _: u32) -> Result<Vec<(JobId, u64)>> {
+        not_here()
+    }
+    async fn audit_of_folders(&self, _: &[String], _: UnixMs) -> Result<Vec<AuditRecord>> {
+        not_here()
+    }
+    async fn audit_of_run(&self, _: RunId) -> Result<Vec<AuditRecord>> {
+        not_here()
+    }
+    async fn audit(&self, _: Option<(u64, u64)>, _: u32) -> Result<Vec<AuditRecord>> {
+        Ok(Vec::new())
+    }
+}
+
+#[async_trait]
+impl HistoryWriter for Client {
+    async fn claim(&self, ledger: u64) -> Result<Standing> {
+        self.call(|kept| kept.claim(ledger)).await
+    }
+    async fn reserve_jobs(&self, up_to: JobId) -> Result<()> {
+        self.call(|kept| {
+            kept.reserved = kept.reserved.max(up_to);
+            Ok(())
+        })
+        .await
+    }
+    async fn jobs_to_import(&self, after: JobId, _: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
+        self.call(|kept| Ok(kept.jobs().filter(|job| job.id > after).take(JOBS_AT_ONCE).cloned().map(Ok).collect())).await
+    }
+    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
+        self.call(|kept| kept.record_changes(step, changes)).await
+    }
+    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
+        self.call(|kept| kept.rewrite_jobs(ledger, at, after, jobs, is_last)).await
+    }
+    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
+        let may_change = batch.runs.iter().any(|record| record.run.state == RunState::Lost);
+        let stalls_ms = self.lock().stalls_ms.take_if(|_| may_change);
+        if let Some(ms) = stalls_ms {
+            self.lock().stalled = Some(self.node);
+            tokio::time::sleep(Duration::from_millis(ms)).await;
+        }
+        self.call(|kept| kept.record_runs(step, batch)).await
+    }
+    async fn add_due(&self, _: Option<UnixMs>, _: UnixMs, _: Vec<(Scope, i32, u64)>) -> Result<bool> {
+        not_here()
+    }
+    async fn count_anew(&self, _: UnixMs, _: u64, _: u64) -> Result<()> {
+        Ok(())
+    }
+    async fn unbalanced(&self, _: i32, _: u32) -> Result<Vec<JobId>> {
+        not_here()
+    }
+    async fn past_revisions(&self, _: UnixMs, _: UnixMs, _: (JobId, Revision), _: u32) -> Result<PastPage> {
+        not_here()
+    }
+    async fn add_unexplained(&self, _: Vec<Unexplained>) -> Result<()> {
         not_here()
     }
     async fn prune_runs(&self, _: Retention) -> Result<u64> {
@@ -349,15 +382,6 @@ impl Store for Client {
     }
     async fn record_audit(&self, _: Vec<AuditRecord>) -> Result<()> {
         not_here()
-    }
-    async fn audit_of_folders(&self, _: &[String], _: UnixMs) -> Result<Vec<AuditRecord>> {
-        not_here()
-    }
-    async fn audit_of_run(&self, _: RunId) -> Result<Vec<AuditRecord>> {
-        not_here()
-    }
-    async fn audit(&self, _: Option<(u64, u64)>, _: u32) -> Result<Vec<AuditRecord>> {
-        Ok(Vec::new())
     }
     async fn check(&self) -> Result<()> {
         self.call(|_| Ok(())).await

@@ -56,18 +56,8 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 
 /// Raises the level of the cluster as soon as all members can read the new one. Until then, the cluster uses the old formats.
 async fn raise_level(inner: &EngineState, members: &[Member]) {
-    let (level, node_id, now_boot_ms) = (inner.shared.current().level(), inner.shared.status().node_id, inner.clock.boot_ms());
-    if !inner.is_licensed() || level >= level_max() {
-        return;
-    }
-    let level_of = |member: &Member| match member.id == node_id {
-        true => Some(level_max()),
-        false => inner.pulses.of(member.id, now_boot_ms).map(|heard| heard.level),
-    };
-    // A silent member can have any version.
-    let Some(common) = members.iter().map(level_of).collect::<Option<Vec<u32>>>().and_then(|levels| levels.into_iter().min()) else {
-        return;
-    };
+    let level = inner.shared.current().level();
+    let Some(common) = inner.common_level().filter(|_| inner.is_licensed()) else { return };
     if common > level && inner.proposer.propose(vec![Command::Raise { level: common }]).await.is_ok() && members.len() > 1 {
         log::info!("all controllers support level {common}, so the cluster uses it from now on");
     }

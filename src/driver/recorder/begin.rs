@@ -93,6 +93,9 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
 /// Imports the settings and the jobs of the database from where the import stopped, and then lets the ledger decide.
 async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     let inner = &engine.inner;
+    // At a lower level, the jobs would fire without their steps and calendars.
+    let is_risen = inner.common_level().is_some_and(|common| inner.shared.current().level() >= common);
+    anyhow::ensure!(is_risen || claim.newest_job == 0, "not all controllers have told their level");
     let stored = inner.volatile.database.note(inner.store.settings().await)?;
     if !inner.shared.current().has_its_settings() && level_max() >= RECORDED_LEVEL {
         import_settings(inner, &stored).await?;
@@ -110,6 +113,9 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
         }
     }
     let usual = begin(engine, claim).await?;
+    if claim.newest_job > 0 {
+        inner.volatile.database.note(inner.store.reserve_jobs(JobId(usual.next_job - 1)).await)?;
+    }
     // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
     let watermark = inner.shared.current().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
     chunk.begin = Some(Begin { watermark, ..usual });

@@ -17,6 +17,7 @@ use chrono_flow_engine::query::troubles::{HostFacts, Since};
 use chrono_flow_engine::query::upcoming::Upcoming;
 use chrono_flow_ledger::Reply;
 use chrono_flow_model::ClusterId;
+use chrono_flow_model::level::level_max;
 use chrono_flow_platform::os::clock::Clock;
 use chrono_flow_store::HistoryWriter;
 
@@ -114,6 +115,16 @@ impl EngineState {
     /// PROTOCOL B1.
     pub fn is_licensed(&self) -> bool {
         self.shared.with_status(|status| status.first_own_applied) && !self.volatile.database.is_shut_out()
+    }
+
+    /// The highest level that all members support. None while one is silent, because that can have any version.
+    pub fn common_level(&self) -> Option<u32> {
+        if self.shared.current().level() >= level_max() {
+            return Some(level_max());
+        }
+        let (status, now_boot_ms) = (self.shared.status(), self.clock.boot_ms());
+        let mut others = status.members.iter().filter(|member| member.id != status.node_id);
+        others.try_fold(level_max(), |common, member| Some(common.min(self.pulses.of(member.id, now_boot_ms)?.level)))
     }
 
     /// Whether another controller leads.

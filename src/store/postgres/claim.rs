@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::position::{LOST, Position, signed};
 use crate::{Claim, Step, StoreError};
-use chrono_flow_model::ClusterId;
+use chrono_flow_model::{ClusterId, JobId};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
@@ -67,6 +67,10 @@ pub(super) async fn claim(session: &mut Session, ledger: u64) -> Outcome<Claim> 
     let newest_job = one(session, sql!("meta_newest_job"), &[]).await?.try_get(0)?;
     session.commit().await?;
     Ok(Claim { newest_job })
+}
+
+pub(super) async fn reserve_jobs(session: &Session, up_to: JobId) -> Outcome<()> {
+    session.alone(sql!("meta_note_job"), &[&up_to.0]).await.map(drop)
 }
 
 pub(super) async fn cluster_of(session: &Session) -> Outcome<Option<ClusterId>> {

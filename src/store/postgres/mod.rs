@@ -338,6 +338,10 @@ impl HistoryWriter for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| claim::claim(&mut session, ledger))
     }
 
+    async fn reserve_jobs(&self, up_to: JobId) -> Result<()> {
+        with_session!(self, CALL_MS_MAX, |session| claim::reserve_jobs(&session, up_to))
+    }
+
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
         with_session!(self, BULK_MS_MAX, |session| jobs::to_import(&session, after, limit))
     }

@@ -216,6 +216,10 @@ impl HistoryWriter for SqliteStore {
         self.write(1, move |connection| claim::claim(connection, ledger)).await
     }
 
+    async fn reserve_jobs(&self, up_to: JobId) -> Result<()> {
+        self.write(1, move |connection| Ok(connection.prepare_cached(sql!("meta_add_changes"))?.execute([0, up_to.0]).map(drop)?)).await
+    }
+
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
         self.read(move |connection| jobs::to_import(connection, after, limit)).await
     }
