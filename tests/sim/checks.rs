@@ -114,6 +114,7 @@ impl Sim {
                 }
             }
         }
+        check!(EndIsFinal, store.kept.replaced_by_loss.is_empty(), "these are now lost: {:?}", store.kept.replaced_by_loss);
         for (id, (_, run)) in &store.kept.rows {
             let is_known = self.witness.history.rows.contains_key(id) || self.witness.earlier.contains(id);
             // A new ledger writes the row of a lost manual fan-out past its log (PROTOCOL A5).

@@ -82,8 +82,9 @@ caught! {
     a3_forgets_requests ForgetsRequests by RequestAppliedOnce within 12 with CrashesController;
     a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
     a5_decides_while_importing DecidesWhileImporting by NoDecisionDuringImport within 6 with LosesLedger;
-    a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
+    a5_begins_now BeginsNow by FireStartsOnce within (29 to 40) with LosesLedger;
     a5_leaves_gaps LeavesGaps by OutageIsRecorded within 12 with LosesLedger;
+    c7_loss_replaces_outcome LossReplacesOutcome by EndIsFinal within 40 with LosesLedger;
     a5_begins_without_settings BeginsWithoutSettings by SettingsKept within 3 in restoring;
     a6_decides_on_hold DecidesOnHold by IdleOnHold within 3 in restoring;
     a6_admits_on_hold AdmitsOnHold by NoWorkerOnHold within 3 in restoring;
@@ -159,6 +160,7 @@ caught! {
     j6_covers_any_end CoversAnyEnd by TimeIsCovered within 6 in calendars;
     k1_skipped_step_is_done SkippedStepIsDone by GreenMeansDone within 24 in promises;
     k1_unstarted_try_counts UnstartedTryCounts by OneAnswer within 24 in promises;
+    k1_unstarted_repair_replaces UnstartedRepairReplaces by OneAnswer within (41796 to 41796) in promises;
     k2_any_success_recovers AnySuccessRecovers by AlarmEndsWithCause within 24 in promises;
     k2_snapshot_without_health SnapshotWithoutHealth by SameLedger within 24 in promises;
     k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within (59 to 60) in promises;

@@ -223,6 +223,13 @@ impl Sim {
             self.crash(id, Loss::Everything, self.now_ms + 20);
             self.controllers[&id].disk.wipe();
         }
+        // Sometimes the cause is a power cut, which hits workers too.
+        for index in 0..self.workers.len() {
+            if self.now_ms.is_multiple_of(3) && self.workers[index].agent.is_some() {
+                self.workers[index].power_off();
+                self.worker_is_down(index, self.now_ms + 300);
+            }
+        }
         self.compared.clear();
         (self.has_removed, self.wiped) = (false, None);
         // One of them may continue without its disk, and write to the database.

@@ -3,21 +3,24 @@
 //! A worker repeats the end of a run until the leader acknowledges it, and may then delete the result once it is recorded (PROTOCOL E4).
 //! So the leader acknowledges an end only when its `Close` is applied (E5), or when there is nothing to record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::FutureExt;
 
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::ClockApi;
-use chrono_flow_ledger::{Closing, Command, FlowCommand, Ledger, Reply};
+use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Reply};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::flows::values;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Epoch, RunId, RunState, Usage, Values, WorkerId};
-use chrono_flow_rpc::services::wire::{Refusal, Report, ReportAck, RunEvent, RunReport};
+use chrono_flow_model::{Epoch, Run, RunId, RunState, Usage, Values, WorkerId};
+use chrono_flow_rpc::services::wire::{OpenSession, Refusal, Report, ReportAck, RunEvent, RunReport};
 
 /// The index in `Reply::Closed` for a run that the ledger could not close. No entry has it.
 const NOT_CLOSED: u64 = 0;
+/// How long a joining worker waits for the database.
+const LOOKUP_TIME_MAX: Duration = Duration::from_millis(400);
 
 /// How far the leader has come with a reported end.
 enum End {
@@ -142,6 +145,28 @@ impl EngineHandle {
             }
         }
         Ok(applied.term)
+    }
+
+    /// The runs of a lost ledger that a joining worker names, without those whose outcome is on record (PROTOCOL C7). After a reboot, the
+    /// worker may know less than the database, and may have forgotten that it has joined before.
+    pub(super) async fn runs_to_take_over(&self, request: &OpenSession) -> Vec<ForeignRun> {
+        if request.strangers.is_empty() || request.previous.is_some() {
+            return Vec::new();
+        }
+        let ended = BTreeSet::from_iter(request.to_report.iter().map(|of| of.run));
+        let mut recorded = BTreeSet::new();
+        let read = async {
+            for id in ended.iter().filter(|_| !mutation::is(Mutation::LossReplacesOutcome)) {
+                let Ok(row) = self.inner.store.run(*id).await else { return };
+                // Only a run of this ledger can bring its output later.
+                let is_whole = |run: &Run| run.started_at.is_some() && run.state != RunState::Lost && run.output_missing.is_none();
+                recorded.extend(row.filter(is_whole).map(|run| run.id));
+            }
+        };
+        // A worker must be able to join without the database.
+        let _ = tokio::time::timeout(LOOKUP_TIME_MAX, read).await;
+        let unrecorded = request.strangers.iter().filter(|(of, _)| !recorded.contains(&of.run)).cloned();
+        unrecorded.map(|(of, origin)| ForeignRun { run: of.run, epoch: of.epoch, has_ended: ended.contains(&of.run), origin }).collect()
     }
 
     /// Handles a pending end that the ledger could not close. If the run was recorded as lost, records its true outcome (PROTOCOL F3).

@@ -9,11 +9,11 @@ use uuid::Uuid;
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{ClockApi, EngineError};
 use chrono_flow_engine::leases::{lease_ms, spared_beats, unstarted_after};
-use chrono_flow_ledger::{Command, ForeignRun, Reply, Request};
+use chrono_flow_ledger::{Command, Reply, Request};
 use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::RefusalCause;
-use chrono_flow_model::{ClusterId, Origin, RunId, SessionId, UnixMs, WorkerId, limits};
+use chrono_flow_model::{ClusterId, RunId, SessionId, UnixMs, WorkerId, limits};
 use chrono_flow_rpc::link::Io;
 use chrono_flow_rpc::served::Served;
 use chrono_flow_rpc::services::wire::{
@@ -133,14 +133,12 @@ impl EngineHandle {
         }
         self.check_rival(&request)?;
         self.check_newer(request.data_dir, request.previous)?;
+        let strangers = self.runs_to_take_over(&request).await;
         // The clock decides which runs may have started.
         let at = self.checked_now().await.map_err(|why| Refusal::Busy { what: why.to_string() })?;
         let pair = |runs: &[RunRef]| runs.iter().map(|run| (run.run, run.epoch)).collect::<Vec<_>>();
         let mut held = pair(&request.adopted);
         held.extend(pair(&request.to_report));
-        let has_ended = |of: &RunRef| request.to_report.contains(of);
-        let stranger = |(of, origin): (RunRef, Origin)| ForeignRun { run: of.run, epoch: of.epoch, has_ended: has_ended(&of), origin };
-        let strangers = request.strangers.into_iter().map(stranger).collect();
         let command = Command::OpenSession {
             at,
             worker: request.worker.clone(),

@@ -124,7 +124,7 @@ fn rare_histories_keep_the_promises() {
 
 #[test]
 fn rare_histories_with_lost_ledgers_keep_the_promises() {
-    const SEEDS: &[u64] = &[50002, 50161, 50263, 50322, 50399, 51165, 51196, 51311];
+    const SEEDS: &[u64] = &[50002, 50161, 50263, 50322, 50339, 50399, 51165, 51166, 51196, 51204, 51311, 51448, 51686];
     let live = |seed: u64| judge(seed, Storm { focus: Some(Trouble::LosesLedger), ..Storm::of_environment() });
     assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
 }
