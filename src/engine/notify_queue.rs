@@ -23,7 +23,7 @@ const AT_ONCE_MAX: usize = 4;
 const REST_MS_MIN: i64 = 1_000;
 const REST_MS_MAX: i64 = 300_000;
 /// When a message is dropped. Its timestamp may come from a wrong clock, so this leader must also have tried for a while.
-const GIVE_UP_MS: i64 = 86_400_000;
+pub const GIVE_UP_MS: i64 = 86_400_000;
 const TRIED_MS_MIN: i64 = 3_600_000;
 
 #[derive(Default)]

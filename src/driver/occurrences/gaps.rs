@@ -2,8 +2,8 @@
 
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::gaps;
+use chrono_flow_engine::query::{due, live_runs};
 use chrono_flow_engine::timers;
 use chrono_flow_ledger::{Command, Gap, Ledger, OccurrenceCommand};
 use chrono_flow_model::{Job, JobId, Reason, Run, Trigger, UnixMs, WhenClosed};
@@ -13,6 +13,8 @@ use super::reader::Reader;
 
 /// Gaps are sought among this many runs of each job.
 const RUNS_MAX: u32 = 100;
+/// And among this many earlier revisions, whose runs may have waited through the edits.
+const REVISIONS_MAX: u32 = 20;
 const ROWS_AT_ONCE: usize = 1_000;
 const JOBS_AT_ONCE: usize = 200;
 const GAPS_PER_ENTRY_MAX: usize = 500;
@@ -34,7 +36,8 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
         for job in jobs.iter().filter(|job| may_have_gaps(job, to)) {
             let (mut runs, after) = reader.last_runs(job.id, cut_at, to).await?;
             runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
-            let gaps = gaps::find(&reader.ledger, job, (after, to), &runs);
+            let mut gaps = reader.gaps_before_edits(job, (after, to), &runs).await?;
+            gaps.extend(gaps::find(&reader.ledger, job, (after, to), &runs));
             let wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());
             let is_lost = |run: &&Run| run.trigger == Trigger::Manual && run.reason == Some(Reason::Unknown) && run.flow.is_some();
             manual.extend(runs.iter().chain(&wholes).filter(is_lost).map(|run| (run.job_id, run.scheduled_at)));
@@ -66,7 +69,7 @@ pub async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow
 
 fn may_have_gaps(job: &Job, to: UnixMs) -> bool {
     let first_fire = timers::fires(job).and_then(|fires| fires.next_after(job.effective_from));
-    job.spec.fan_out.is_some() || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
+    job.revision > 1 || job.spec.fan_out.is_some() || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
 }
 
 fn runs_up_to(to: UnixMs, job: Option<JobId>) -> RunFilter {
@@ -81,6 +84,23 @@ impl Reader<'_> {
         // The parts of one fan-out can fill the page.
         runs.extend(self.inner.store.runs_at(&[(job, oldest)], &[]).await?);
         Ok((runs, cut_at.max(oldest - 1)))
+    }
+
+    /// The oldest come first.
+    async fn gaps_before_edits(&self, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[Run]) -> Result<Vec<Gap>, EngineError> {
+        if job.revision == 1 || job.effective_from <= after {
+            return Ok(Vec::new());
+        }
+        let (mut gaps, mut replaced_at) = (Vec::new(), job.effective_from);
+        let earlier = self.inner.store.revisions(job.id, Some(job.revision), REVISIONS_MAX).await?;
+        // Only the next revision says how long one was in force.
+        for (record, _) in earlier.iter().zip((1..job.revision).rev()).take_while(|(record, number)| record.revision == *number) {
+            if let Some(past) = due::read(record) {
+                gaps.splice(..0, gaps::before_edit(&self.ledger, &past, (after, replaced_at.min(to)), runs));
+            }
+            replaced_at = replaced_at.min(record.effective_from);
+        }
+        Ok(gaps)
     }
 
     async fn with_newest_done(&mut self, job: JobId, mut gaps: Vec<Gap>) -> Result<Vec<Gap>, EngineError> {

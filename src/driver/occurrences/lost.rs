@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_engine::core::WORKERS_COME_MS;
+use chrono_flow_engine::notify_queue::GIVE_UP_MS;
 use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Cause, Concern, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
 use chrono_flow_store::RunFilter;
 
 use super::reader::Reader;
@@ -94,7 +95,15 @@ impl Reader<'_> {
         })
     }
 
-    /// The occurrences of these roots and their steps that nobody has told. A root comes first, because it tells the targets that it
+    /// Whether the message about an occurrence can have been waiting in the lost ledger. After a backup, the original has sent it.
+    fn may_have_waited(&self, family: &Family, it: &Occurrence) -> bool {
+        let founded_at = self.ledger.founded_at();
+        // Parts that have outlived their fan-out give it no end.
+        let ended_at = it.finished_at.or_else(|| family.runs.iter().filter_map(|run| run.finished_at).max());
+        self.ledger.restored().is_none() && ended_at.is_some_and(|at| (founded_at - GIVE_UP_MS..founded_at).contains(&at))
+    }
+
+    /// The occurrences of these roots and their steps that may be untold. A root comes first, because it tells the targets that it
     /// shares.
     async fn lost_work(&mut self, times: &[(JobId, UnixMs)]) -> Result<Vec<LostWork>, EngineError> {
         let with_steps = |&(root, due): &(JobId, UnixMs)| self.ledger.later_steps(root).into_iter().map(move |step| (step, due));
@@ -104,9 +113,10 @@ impl Reader<'_> {
             let has_lost_retry = self.has_lost_retry(&family);
             let is_untold = |it: &&Occurrence| match it.result {
                 OccurrenceResult::Unknown => true,
-                result => has_lost_retry && result == OccurrenceResult::Failed,
+                OccurrenceResult::Failed => has_lost_retry || self.may_have_waited(&family, it),
+                _ => it.verdict().concern() == Concern::Missed && !self.ledger.is_step(it.job_id) && self.may_have_waited(&family, it),
             };
-            for it in family.occurrences.iter().filter(is_untold) {
+            for it in Vec::from_iter(family.occurrences.iter().filter(is_untold)) {
                 let own = family.run(it.run_id).filter(|run| run.job_id == it.job_id);
                 // This one has ended in the new ledger, which has judged it then.
                 if own.is_some_and(|run| run.reason == Some(Reason::FlowLost)) {

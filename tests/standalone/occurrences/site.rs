@@ -322,6 +322,10 @@ impl Site {
     }
 
     #[track_caller]
+    pub fn answer(&self, target: &str, status: u16) {
+        self.inboxes.borrow()[target].0.set(Manner::Answers(status));
+    }
+
     pub fn wait_delivered(&self, target: &str) {
         eventually("no message waits", || (self.admin.get(&format!("/targets/{target}"))["waiting"] == 0).then_some(()));
     }

@@ -108,6 +108,19 @@ fn a_fan_out_of_which_a_lost_ledger_leaves_only_a_part_is_told() {
 }
 
 #[test]
+fn why_gives_the_result_of_a_step_whose_run_was_lost_with_the_ledger() {
+    let mut site = Site::new("{name: load}\n{name: sum, after: [load], fan_out: {shards: 2}}\n{name: mail, after: [sum]}");
+    site.set("sum.1", "hold");
+    let due = site.fire("load");
+    site.wait_starts("sum.1", 1);
+    site.lose_ledger();
+    for (step, result) in [("sum", "failed"), ("mail", "unknown")] {
+        site.ends(step, due, result);
+        assert_has(site.why(step, due), &format!("The history lacks its run. The result for this time is `{result}`"));
+    }
+}
+
+#[test]
 fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
     let mut site = Site::new(
         "{name: a/plain, notify: {to: [ops]}}
@@ -142,17 +155,54 @@ fn a_failure_is_told_if_its_retry_is_lost_with_the_ledger() {
     let mut site = Site::new(
         "{name: a/sync, retry: {max_attempts: 2, backoff_s: 600}, notify: {to: [ops]}}
          {name: b/bill, notify: {to: [ops]}}
-         {name: b/pay, after: [b/bill], retry: {max_attempts: 2, backoff_s: 600}}
-         {name: c/told, retry: {max_attempts: 2, backoff_s: 0}, notify: {to: [ops]}}",
+         {name: b/pay, after: [b/bill], retry: {max_attempts: 2, backoff_s: 600}}",
     );
-    for (root, failing) in [("a/sync", "a/sync"), ("b/bill", "b/pay"), ("c/told", "c/told")] {
+    for (root, failing) in [("a/sync", "a/sync"), ("b/bill", "b/pay")] {
         site.set(failing, "fail");
         site.run(root);
         eventually("it has failed", || site.list(&format!("{}/runs?state=failed", site.path(failing))).pop());
     }
-    site.hears("ops", &["c/told failure"]);
     site.lose_ledger();
     site.hears("ops", &["a/sync failure", "b/bill failure"]);
+}
+
+#[test]
+fn a_failure_is_told_if_its_message_is_lost_with_the_ledger() {
+    let mut site = Site::new(
+        "{name: a/sync, notify: {to: [ops]}}
+         {name: b/bill, notify: {to: [ops]}}
+         {name: b/pay, after: [b/bill]}
+         {name: b/mail, after: [b/pay], notify: {to: [ops]}}
+         {name: c/mended, notify: {to: [ops]}}
+         {name: d/patient, notify: {to: [ops], after_failures: 2}}",
+    );
+    site.answer("ops", 503);
+    for (root, failing) in [("a/sync", "a/sync"), ("b/bill", "b/pay"), ("c/mended", "c/mended"), ("d/patient", "d/patient")] {
+        site.set(failing, "fail");
+        site.run_to(root, "failed");
+    }
+    site.clear("c/mended", "fail");
+    site.run_to("c/mended", "done");
+    site.lose_ledger();
+    site.answer("ops", 200);
+    site.hears("ops", &["a/sync failure", "b/bill failure"]);
+    site.has_metric("a/sync", "failures", 1);
+
+    site.run_to("a/sync", "failed");
+    site.clear("a/sync", "fail");
+    site.run_to("a/sync", "done");
+    site.hears("ops", &["a/sync recovery"]);
+}
+
+#[test]
+fn each_new_ledger_has_job_ids_of_its_own() {
+    let mut site = Site::new("{name: first}");
+    // The second ledger could have given its first id to a job that was never recorded.
+    for _ in 0..2 {
+        site.lose_ledger();
+    }
+    site.add("{name: third}");
+    assert!(site.job("third")["id"].as_i64() >= Some(2_000_000), "{}", site.job("third"));
 }
 
 #[test]
@@ -211,6 +261,21 @@ fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
     site.client().ok("run repeat a/bill --wait");
     site.hears("ops", &["a/bill recovery"]);
     assert_eq!(site.done("a/pay"), [due]);
+}
+
+#[test]
+fn a_fire_that_has_waited_through_edits_is_told_after_a_lost_ledger() {
+    let mut site =
+        Site::new("{name: never}\n{name: report, needs: [{job: never}], notify: {to: [ops]}}\n{name: sync, notify: {to: [ops]}}");
+    let (done, waited) = (site.fire_to("sync", "done"), site.fire("report"));
+    for job in ["report", "sync"] {
+        site.patch(job, json!({"description": "edited"}));
+        site.patch(job, json!({"schedule": schedule_for(waited + 100 * DAY_MS)}));
+    }
+    site.lose_ledger();
+    site.hears("ops", &["report missed"]);
+    site.ends("report", waited, "unknown restored");
+    assert_eq!((site.history("report").len(), site.history("sync").len(), site.done("sync")), (1, 1, vec![done]));
 }
 
 #[test]
@@ -311,6 +376,7 @@ fn unknown_work_keeps_its_alarm_through_a_second_loss() {
     // Nobody knows whether the lost ledger has sent its message.
     site.lose_ledger();
     site.hears("ops", &["a/bill missed"]);
+    site.hears("team", &["b/sum failure"]);
     site.has_metric("a/bill", "overdue", 1);
     assert_listed_as_unknown(&site, "a/bill");
     site.has_metric("b/sum", "failures", 1);

@@ -205,7 +205,7 @@ impl<'a> Checks<'a> {
             let is_in_folder = truth.specs(truth.root(job)).chain(truth.specs(job)).any(|spec| spec["name"].to_string().contains('/'));
             let shown_at = truth.story.ends.get(&(truth.root(job), due));
             let mut versions = truth.story.jobs[&truth.root(job)].iter().filter(|it| shown_at.is_none_or(|at| it.at <= *at));
-            let is_paused = versions.any(|it| it.at > due && it.spec["is_enabled"] != true);
+            let is_paused = versions.any(|it| it.at > due - AHEAD_MS && it.spec["is_enabled"] != true);
             let may_be_paused = is_paused || is_in_folder && truth.is_asked(&[Ask::PauseFolder], job, due);
             if !may_be_paused {
                 self.demand_told(work, "missed", due - AHEAD_MS..=Ms::MAX, "a fire of the outage was not told");
