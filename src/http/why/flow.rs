@@ -117,7 +117,10 @@ pub fn explain_absent_step(facts: &Facts, explanation: &mut Explanation, job: Jo
             explanation.advice.push(format!("To run the whole flow: `chrono-flow job run {} --flow`.", run.job_id));
             format!("It did not run, because somebody started its root `{root}` by hand, without the later steps.")
         }
-        _ => format!("It was not a step after `{root}` when that run was decided, or the history lacks its run."),
+        _ => match facts.occurrence() {
+            Some(own) => format!("The history lacks its run. The result for this time is `{}`. {}", own.result.name(), own.text),
+            None => format!("It was not a step after `{root}` when that run was decided, or the history lacks its run."),
+        },
     };
     explanation.evidence.extend([of_root.answer].into_iter().chain(of_root.evidence).map(|line| format!("`{root}`: {line}")));
     explanation.advice.extend(of_root.advice.into_iter().map(|line| format!("`{root}`: {line}")));

@@ -113,7 +113,8 @@ async fn first_in_minute(context: &Context, job: JobId, at: UnixMs) -> Result<Op
 
 /// Adds the occurrences of the instant. While the database is down, they may be missing.
 async fn read_occurrences(context: &Context, facts: &mut Facts) {
-    let part = || facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part());
+    // A part that has outlived its fan-out gives the result, and no other part leads to it.
+    let part = || facts.runs.iter().filter(|run| run.scheduled_at == facts.at && run.is_part()).min_by_key(|run| !run.is_stray_part());
     if let Some(run) = facts.single_run().or_else(part).map(|run| run.id) {
         facts.occurrences = context.engine.occurrences_with(run).await.unwrap_or_default();
     }
