@@ -339,7 +339,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         OccurrenceCommand::Gaps {
             at,
             gaps: vec![
-                Gap::Unknown { fires, newest_done: Some(at) },
+                Gap::Unknown { fires, revision: 2, newest_done: Some(at) },
                 Gap::LeftOut(fires, "c".into()),
                 Gap::Moved(Move { job_id: job, job_name: "n".into(), from: at, to: at + 1, cause: "c".into() }),
             ],

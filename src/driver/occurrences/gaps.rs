@@ -105,7 +105,7 @@ impl Reader<'_> {
 
     async fn with_newest_done(&mut self, job: JobId, mut gaps: Vec<Gap>) -> Result<Vec<Gap>, EngineError> {
         let mut unknown = gaps.iter_mut().filter_map(|gap| match gap {
-            Gap::Unknown { fires, newest_done } => Some((fires.to, newest_done)),
+            Gap::Unknown { fires, newest_done, .. } => Some((fires.to, newest_done)),
             Gap::LeftOut(..) | Gap::Moved(_) => None,
         });
         if let Some((first, of_first)) = unknown.next() {

@@ -14,8 +14,9 @@ use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Repl
 use chrono_flow_model::failpoint;
 use chrono_flow_model::flows::values;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Epoch, Run, RunId, RunState, Usage, Values, WorkerId};
+use chrono_flow_model::{Epoch, Outcome, Run, RunId, RunState, Usage, Values, WorkerId};
 use chrono_flow_rpc::services::wire::{OpenSession, Refusal, Report, ReportAck, RunEvent, RunReport};
+use chrono_flow_store::StoreError;
 
 /// The index in `Reply::Closed` for a run that the ledger could not close. No entry has it.
 const NOT_CLOSED: u64 = 0;
@@ -26,6 +27,8 @@ const LOOKUP_TIME_MAX: Duration = Duration::from_millis(400);
 enum End {
     /// No applied entry has this outcome yet. The worker must report it again.
     Pending(Closing),
+    /// The same, and the ledger must not get it while the database is away.
+    Postponed,
     /// The entry at this index has the outcome. The worker keeps the result until that entry is recorded.
     Applied(u64),
     /// The history needs nothing from this end. The worker can delete the result.
@@ -40,7 +43,7 @@ impl End {
     /// The form that `ReportAck::closed_at` has on the wire.
     fn acknowledgement(&self) -> Option<u64> {
         match self {
-            End::Pending(_) => None,
+            End::Pending(_) | End::Postponed => None,
             End::Applied(index) => Some(*index),
             End::Obsolete => Some(0),
         }
@@ -61,12 +64,13 @@ impl EngineHandle {
         let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
         let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
         drop(ledger);
+        Box::pin(self.recall_outcomes(&mut ends)).await;
         let term = self.close_pending(&mut ends, of_members).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
             Box::pin(self.correct(&worker, end, &values)).await?;
         }
-        let taken = ended.into_iter().zip(&ends).filter(|(_, end)| end.pending().is_none()).map(|(run, _)| run);
+        let taken = ended.into_iter().zip(&ends).filter(|(_, end)| end.acknowledgement().is_some()).map(|(run, _)| run);
         if self.inner.volatile.workers.took_results(session, taken) {
             self.inner.shared.wake();
         }
@@ -147,8 +151,24 @@ impl EngineHandle {
         Ok(applied.term)
     }
 
-    /// The runs of a lost ledger that a joining worker names, without those whose outcome is on record (PROTOCOL C7). After a reboot, the
-    /// worker may know less than the database, and may have forgotten that it has joined before.
+    /// After a reboot, a worker may report a run of a lost ledger as lost, although its outcome is on record (PROTOCOL C7).
+    async fn recall_outcomes(&self, ends: &mut [End]) {
+        let mut is_away = false;
+        for end in ends {
+            let End::Pending(Closing { run, outcome, .. }) = end else { continue };
+            if outcome.state != RunState::Lost || !self.inner.shared.current().is_adopted(*run) {
+                continue;
+            }
+            match if is_away { None } else { self.recorded_outcome(*run).await.ok() } {
+                Some(Some(row)) => *outcome = outcome_of(row),
+                Some(None) => {}
+                None => (*end, is_away) = (End::Postponed, true),
+            }
+        }
+    }
+
+    /// The runs of a lost ledger that a joining worker names, without those that are on record (PROTOCOL C7). After a reboot, the worker
+    /// may have forgotten that it has joined before.
     pub(super) async fn runs_to_take_over(&self, request: &OpenSession) -> Vec<ForeignRun> {
         if request.strangers.is_empty() || request.previous.is_some() {
             return Vec::new();
@@ -156,17 +176,22 @@ impl EngineHandle {
         let ended = BTreeSet::from_iter(request.to_report.iter().map(|of| of.run));
         let mut recorded = BTreeSet::new();
         let read = async {
-            for id in ended.iter().filter(|_| !mutation::is(Mutation::LossReplacesOutcome)) {
-                let Ok(row) = self.inner.store.run(*id).await else { return };
+            for run in &ended {
+                let Ok(row) = self.recorded_outcome(*run).await else { return };
                 // Only a run of this ledger can bring its output later.
-                let is_whole = |run: &Run| run.started_at.is_some() && run.state != RunState::Lost && run.output_missing.is_none();
-                recorded.extend(row.filter(is_whole).map(|run| run.id));
+                recorded.extend(row.filter(|row| row.output_missing.is_none()).map(|row| row.id));
             }
         };
         // A worker must be able to join without the database.
         let _ = tokio::time::timeout(LOOKUP_TIME_MAX, read).await;
         let unrecorded = request.strangers.iter().filter(|(of, _)| !recorded.contains(&of.run)).cloned();
         unrecorded.map(|(of, origin)| ForeignRun { run: of.run, epoch: of.epoch, has_ended: ended.contains(&of.run), origin }).collect()
+    }
+
+    /// The row of a run in the database, if it has the outcome of its command.
+    async fn recorded_outcome(&self, run: RunId) -> Result<Option<Run>, StoreError> {
+        let row = self.inner.store.run(run).await?.filter(|_| !mutation::is(Mutation::LossReplacesOutcome));
+        Ok(row.filter(|row| row.started_at.is_some() && row.state != RunState::Lost))
     }
 
     /// Handles a pending end that the ledger could not close. If the run was recorded as lost, records its true outcome (PROTOCOL F3).
@@ -180,10 +205,10 @@ impl EngineHandle {
             stored
         };
         *end = match stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker)) {
-            Some(mut run) => {
+            Some(run) => {
                 let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.current().group(place.id).is_some());
                 let values = values_command(is_kept.then_some(&mut *closing), values);
-                run.close(&closing.outcome);
+                let run = self.inner.shared.current().with_late_outcome(run, &closing.outcome);
                 let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
                 let commands = values.into_iter().chain([correct]).collect();
                 End::Applied(self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?.index)
@@ -212,6 +237,12 @@ fn values_command<'a>(ends: impl IntoIterator<Item = &'a mut Closing>, reported:
         }
     }
     (!runs.is_empty()).then_some(Command::Flow(FlowCommand::Values(runs)))
+}
+
+fn outcome_of(row: Run) -> Outcome {
+    let Run { state, reason, started_at, exit_code, signal, error, output_bytes, output_truncated, .. } = row;
+    let finished_at = row.finished_at.unwrap_or(row.scheduled_at);
+    Outcome { state, reason, started_at, finished_at, exit_code, signal, error, output_bytes, output_truncated }
 }
 
 /// Whether the run belongs to another worker or another epoch by now.

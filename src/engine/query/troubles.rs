@@ -192,7 +192,7 @@ fn deciding(facts: &Facts) -> Option<Trouble> {
         trouble("reading_jobs", "the leader is still reading the jobs from the database")
             .blocks("deciding")
             .means("No job runs until the leader has read all of them.")
-            .advise("Wait. If the database is down, start it.")
+            .advise("Wait. If the database or another controller is down, start it.")
     })
 }
 

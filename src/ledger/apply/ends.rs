@@ -130,7 +130,7 @@ impl Ledger {
     pub(super) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
         let next = self.next_attempt(run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
-        let is_adopted = self.work.adopted.contains_key(&run.id);
+        let is_adopted = self.is_adopted(run.id);
         if matches!(next, Next::Quarantine) {
             outcome.reason = Some(Reason::Quarantined);
         }
@@ -155,22 +155,17 @@ impl Ledger {
         let Some(place) = self.unrecorded_runs.get(&closing.run).copied() else { return 0 };
         let Some(row) = self.unrecorded.get(&place).cloned() else { return 0 };
         if row.state == RunState::Lost && closing.outcome.state != RunState::Lost {
-            let mut row = Run::clone(&row);
-            row.close(&closing.outcome);
-            self.correct(turn, at, row);
+            self.correct(turn, at, self.with_late_outcome(Run::clone(&row), &closing.outcome));
             return turn.index;
         }
         place.0
     }
 
-    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, mut row: Run) -> Reply {
+    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
         if self.open.contains_key(&row.id) {
             return Reply::Refused;
         }
         if row.state == RunState::Succeeded {
-            if self.had_lost_flow(&row) {
-                row.reason = Some(Reason::FlowLost);
-            }
             let member = self.take_late_success(turn, at, &row);
             if member.is_none() && self.is_of_schedule(&row) {
                 self.cover_lone(turn, row.job_id, row.scheduled_at);

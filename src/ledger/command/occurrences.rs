@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::groups::Group;
 use crate::occurrences::Awaited;
-use chrono_flow_model::{JobHealth, JobId, Move, Run, RunId, UnixMs, Values, Verdict};
+use chrono_flow_model::{JobHealth, JobId, Move, Revision, Run, RunId, UnixMs, Values, Verdict};
 
 use super::request::Request;
 use super::skip::Skip;
@@ -50,6 +50,8 @@ pub enum OccurrenceCommand {
 pub enum Gap {
     Unknown {
         fires: Skip,
+        /// The revision whose schedule has these fires.
+        revision: Revision,
         /// The newest time of the job that is done, if that is later than one of its gaps.
         newest_done: Option<UnixMs>,
     },

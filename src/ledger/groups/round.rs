@@ -45,7 +45,8 @@ pub(crate) struct Round {
 /// A flow with a lost step, as it was before its repair. A late success of that step counts if no repair starts (PROTOCOL F3, K1).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Unreplaced {
-    pub flow: Arc<Group>,
+    /// The flow itself under `None`, and its fan-outs by their steps.
+    pub groups: BTreeMap<Option<u32>, Arc<Group>>,
     /// The successes that have arrived while the repair was open, with their values.
     pub late: Vec<(Arc<Run>, Values)>,
 }

@@ -150,6 +150,8 @@ impl Verdict {
             };
             let verdict = match (steps.first(), own.cause) {
                 _ if !matches!(own.result, Missed | Excused) => own,
+                // A closed day has no flow, so it has no branch either.
+                (Some(root), Some(Cause::Upstream)) if root.cause == Some(Cause::Calendar) => *root,
                 _ if after.iter().any(rules_out) => Verdict::NOT_NEEDED,
                 (Some(root), Some(Cause::Upstream)) if root.result == Excused => *root,
                 // Nobody asked to leave out the steps after a deleted one.

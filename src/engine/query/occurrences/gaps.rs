@@ -9,9 +9,6 @@ use chrono_flow_model::{Job, Membership, Move, Outcome, Reason, Run, RunId, RunS
 use crate::query::calendars::backfill::REACH_MS;
 use crate::timers;
 
-/// The limit for one earlier revision of a job.
-const SINGLE_GAPS_MAX: usize = 100;
-
 /// The fires of a job in (`after`, `to`] that none of these runs stands for.
 pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[Run]) -> Vec<Gap> {
     // The parts of a fan-out can end long before it.
@@ -43,25 +40,15 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
             entry => due.extend(entry.into_due()),
         }
     }
-    gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown).into_iter().map(|fires| Gap::Unknown { fires, newest_done: None }));
+    let unknown = |fires| Gap::Unknown { fires, revision: job.revision, newest_done: None };
+    gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown).into_iter().map(unknown));
     gaps
 }
 
-/// The unknown fires of a revision that was replaced at `to`. Each is a gap of its own, because a row counts its times by today's schedule.
-pub fn before_edit(ledger: &Ledger, past: &Job, (after, to): (UnixMs, UnixMs), runs: &[Run]) -> Vec<Gap> {
-    if past.spec.calendar.as_deref().is_some_and(|name| ledger.calendar(name).is_none()) {
-        return Vec::new();
-    }
-    let entries = timers::agenda(ledger, past).walk(past.effective_from.max(after - REACH_MS), to);
-    let due = JobFires::chain(entries.filter_map(Entry::into_due));
-    let mut times = Vec::new();
-    for gap in find(ledger, past, (after, to), runs) {
-        if let Gap::Unknown { fires, .. } = gap {
-            times.extend(due.between(fires.from - 1, fires.to).take(SINGLE_GAPS_MAX - times.len()));
-        }
-    }
-    let single = |at| Skip { job: past.id, from: at, to: at, count: 1, reason: Reason::Unknown };
-    times.into_iter().map(|at| Gap::Unknown { fires: single(at), newest_done: None }).collect()
+/// The same for a revision that was replaced at `to`. An edit has ended its moves.
+pub fn before_edit(ledger: &Ledger, past: &Job, times: (UnixMs, UnixMs), runs: &[Run]) -> Vec<Gap> {
+    let has_days = past.spec.calendar.as_deref().is_none_or(|name| ledger.calendar(name).is_some());
+    find(ledger, past, times, runs).into_iter().filter(|gap| has_days && matches!(gap, Gap::Unknown { .. })).collect()
 }
 
 /// A row for each manual fan-out after this time of which only some parts are on record. A scheduled one is a gap, which `gaps` has.

@@ -19,14 +19,6 @@ impl Ledger {
     }
 }
 
-impl Unreplaced {
-    /// None if no step is lost.
-    pub(crate) fn of(flow: &Group) -> Option<Unreplaced> {
-        let is_needed = lost_runs(flow).next().is_some() && !mutation::is(Mutation::UnstartedRepairReplaces);
-        is_needed.then(|| Unreplaced { flow: Arc::new(flow.clone()), late: Vec::new() })
-    }
-}
-
 impl FlowState {
     /// A lost member has turned out to be a success (PROTOCOL F3). Neither its retry nor a resume must repeat it.
     pub(crate) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
@@ -41,13 +33,18 @@ impl FlowState {
         Some(())
     }
 
+    /// A kept flow as it is before its repair. None if no step is lost.
+    pub(crate) fn unreplaced(&self, id: RunId) -> Option<Unreplaced> {
+        lost_runs(self.flow(id)?).next().filter(|_| !mutation::is(Mutation::UnstartedRepairReplaces))?;
+        Some(Unreplaced { groups: self.groups_of(id).map(|(id, group)| (id.step, group.clone())).collect(), late: Vec::new() })
+    }
+
     /// Takes back a repair that has ended without a start, if it has replaced this run. An open one keeps the success for its end.
     pub(crate) fn undo_unstarted_repair(&mut self, turn: &Turn, row: &Run) -> Option<()> {
-        let has_it = |it: &Unreplaced| lost_runs(&it.flow).any(|run| run == row.id);
+        let has_it = |it: &Unreplaced| it.groups.values().flat_map(|group| lost_runs(group)).any(|run| run == row.id);
         let mut same_time = self.rounds.range(RunId::at(row.scheduled_at, 0)..=RunId::at(row.scheduled_at, u128::MAX));
         let id = *same_time.find(|(_, round)| round.unreplaced.as_ref().is_some_and(has_it))?.0;
-        let repaired = self.flow(id)?.clone();
-        let Some(ended_at) = repaired.ended_at else {
+        let Some(ended_at) = self.flow(id)?.ended_at else {
             let late = &mut self.round_mut(id).unreplaced.as_mut()?.late;
             if late.iter().all(|(known, _)| known.id != row.id) {
                 late.push((Arc::new(row.clone()), values_of(turn, row)));
@@ -55,15 +52,13 @@ impl FlowState {
             return Some(());
         };
         self.stop_keeping(ended_at, id);
-        let mut flow = Arc::unwrap_or_clone(self.round_mut(id).unreplaced.take()?.flow);
-        // The runs of the repair keep their ids and numbers.
-        (flow.resumes, flow.ended_at) = (repaired.resumes, repaired.ended_at);
-        for (step, repaired) in flow.members.iter_mut().zip(&repaired.members) {
-            if let Some((last, newer)) = Arc::make_mut(step).last.as_mut().zip(repaired.last) {
-                last.attempt = newer.attempt;
-            }
+        let repaired = Vec::from_iter(self.groups_of(id).map(|(id, group)| (*id, group.clone())));
+        let mut earlier = self.round_mut(id).unreplaced.take()?.groups;
+        for (id, repaired) in repaired {
+            self.groups.remove(&id);
+            earlier.entry(id.step).and_modify(|group| keep_numbers(Arc::make_mut(group), &repaired));
         }
-        self.groups.insert(GroupId::of_flow(id), Arc::new(flow));
+        self.groups.extend(earlier.into_iter().map(|(step, group)| (GroupId { flow: id, step }, group)));
         self.keep_flow(ended_at, id);
         Some(())
     }
@@ -78,8 +73,18 @@ impl FlowState {
     }
 }
 
-fn lost_runs(flow: &Group) -> impl Iterator<Item = RunId> {
-    flow.members.iter().filter_map(|step| step.counted()).filter(|end| end.state == RunState::Lost).map(|end| end.run)
+/// The runs of the repair keep their ids and attempts, and the flow keeps its end.
+fn keep_numbers(earlier: &mut Group, repaired: &Group) {
+    (earlier.resumes, earlier.ended_at) = (repaired.resumes, repaired.ended_at);
+    for (member, repaired) in earlier.members.iter_mut().zip(&repaired.members) {
+        if let Some((last, newer)) = Arc::make_mut(member).last.as_mut().zip(repaired.last) {
+            last.attempt = last.attempt.max(newer.attempt);
+        }
+    }
+}
+
+fn lost_runs(group: &Group) -> impl Iterator<Item = RunId> {
+    group.members.iter().filter_map(|member| member.counted()).filter(|end| end.state == RunState::Lost).map(|end| end.run)
 }
 
 fn values_of(turn: &Turn, row: &Run) -> Values {

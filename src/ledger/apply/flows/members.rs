@@ -119,18 +119,32 @@ impl Ledger {
         self.membership(run.id).is_none() && (run.trigger == Trigger::FanOut || run.ties().is_some_and(|ties| ties.fan_out.is_some()))
     }
 
+    /// Whether an open run comes from a lost ledger (PROTOCOL C7).
+    #[doc(hidden)]
+    pub fn is_adopted(&self, run: RunId) -> bool {
+        self.work.adopted.contains_key(&run)
+    }
+
     /// Whether the other parts or the later steps of a run were lost with a ledger (PROTOCOL C7). Only that ledger knew when a step joined
     /// its root, so all count that existed at the start. Nor does a worker know whether a manual run had a flow.
     pub(crate) fn has_lost_flow(&self, run: &OpenRun, row: &Run) -> bool {
         if self.level() < OCCURRENCES || self.membership(run.id).is_some() {
             return false;
         }
-        self.work.adopted.contains_key(&row.id) && self.may_have_had_flow(row) || self.is_stray_part(run)
+        self.is_adopted(row.id) && self.may_have_had_flow(row) || self.is_stray_part(run)
     }
 
-    /// The same for a run that was given up, and has turned out to be a success (PROTOCOL F3).
-    pub(crate) fn had_lost_flow(&self, row: &Run) -> bool {
-        self.level() >= OCCURRENCES && row.started_at.is_some_and(|at| at < self.founded_at()) && self.may_have_had_flow(row)
+    /// Gives a lost run its true outcome (PROTOCOL F3). If another ledger has started it, the same holds for its flow.
+    #[doc(hidden)]
+    pub fn with_late_outcome(&self, mut row: Run, outcome: &Outcome) -> Run {
+        row.close(outcome);
+        let is_alone = self.level() >= OCCURRENCES && row.flow.is_none() && self.membership(row.id).is_none();
+        let is_foreign = is_alone && row.started_at.is_some_and(|at| at < self.founded_at());
+        let is_part = row.trigger == Trigger::FanOut || self.ties(row.job_id).is_some_and(|ties| ties.fan_out.is_some());
+        if row.state == RunState::Succeeded && is_foreign && (is_part || self.may_have_had_flow(&row)) {
+            row.reason = Some(Reason::FlowLost);
+        }
+        row
     }
 
     fn may_have_had_flow(&self, row: &Run) -> bool {

@@ -41,7 +41,11 @@ impl FlowState {
 
     fn bytes_of(&self, flow: RunId) -> u64 {
         let round = self.round(flow);
-        self.groups_of(flow).map(|(_, group)| group).chain(round.unreplaced.iter().map(|it| &it.flow)).map(|it| it.bytes()).sum::<u64>()
+        self.groups_of(flow)
+            .map(|(_, group)| group)
+            .chain(round.unreplaced.iter().flat_map(|it| it.groups.values()))
+            .map(|it| it.bytes())
+            .sum::<u64>()
             + round.parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
     }
 

@@ -153,11 +153,11 @@ pub(super) fn from_gaps(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, gaps: 
     }
     for gap in gaps {
         match gap {
-            Gap::Unknown { fires, newest_done } => {
+            Gap::Unknown { fires, revision, newest_done } => {
                 for job in ledger.later_steps(fires.job).into_iter().chain([fires.job]) {
                     ledger.work.health.keep_order(job, newest_done, None);
                 }
-                ledger.decide_skip(turn, &fires, at);
+                ledger.leave_skip(turn, &fires, at, |row| row.job_revision = revision);
             }
             Gap::LeftOut(fires, cause) => ledger.leave_out(turn, &fires, cause, at),
             Gap::Moved(moved) => ledger.move_late(turn, &moved, at),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::{PastFlow, Repair, RepairAction, Reply, Request, Unfit};
-use crate::groups::{Group, GroupId, Member, Round, RoundKind, Unreplaced};
+use crate::groups::{Group, GroupId, Member, Round, RoundKind};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -142,10 +142,12 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
         (Some(ended_at), _) => {
             ledger.flows.stop_keeping(ended_at, id);
-            round.unreplaced = round.unreplaced.or_else(|| Unreplaced::of(&flow));
+            round.unreplaced = round.unreplaced.or_else(|| ledger.flows.unreplaced(id));
         }
         (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
-            ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
+            // After a snapshot, a group without an end would count as open.
+            let ended = |parts: Group| Arc::new(Group { ended_at: Some(at), ..parts });
+            ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), ended(parts))));
             round = Round {
                 is_recalled: true,
                 recalled_by: Some(request.id),
