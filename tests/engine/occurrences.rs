@@ -1,8 +1,13 @@
 //! The health of jobs over minutes: work that hangs, late successes, and the rise to level 7. Level 6 shows what each rule prevents.
 
+use std::sync::Arc;
+
 use chrono_flow_ledger::{Closing, Command, Ledger, OccurrenceCommand, OpenRun, Repair, RepairAction, Request};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Edge, Event, FanOut, JobId, JobSpec, Need, Notify, On, OnWorkerLost, Outcome, Overlap, Reason, RunState};
+use chrono_flow_model::{
+    Cause, Edge, Event, FanOut, JobId, JobSpec, Need, Notify, OccurrenceResult, On, OnWorkerLost, Outcome, Overlap, Reason, Run, RunId,
+    RunState, Verdict,
+};
 
 use super::notified::{self, BAD, GOOD, job, to_ops};
 use super::world::{DAY, Habit, World};
@@ -126,29 +131,86 @@ fn succeed_late(world: &mut World, id: JobId) {
     close(world, &run, RunState::Succeeded);
 }
 
+fn repair(world: &mut World, flow: RunId, action: RepairAction) {
+    let request = Request { id: uuid::Uuid::from_u128(world.ledger.applied().into()), is_named: false };
+    let repair = Repair { at: world.now, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() };
+    world.apply(vec![Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))]);
+}
+
+/// Runs the flow up to this job, and loses a run of it. Returns the run and its flow.
+fn lose(world: &mut World, job: JobId) -> (Arc<OpenRun>, RunId) {
+    world.run_to(DAY + 65_000);
+    let run = world.ledger.open_runs_of(job).find(|run| run.assigned.is_some()).unwrap().clone();
+    let flow = world.ledger.flow_of(run.id).unwrap();
+    close(world, &run, RunState::Lost);
+    world.workers.values_mut().for_each(|worker| drop(worker.held.remove(&run.id)));
+    (run, flow)
+}
+
+fn starts(world: &World, job: JobId) -> usize {
+    world.starts.iter().filter(|(of, ..)| *of == job).count()
+}
+
+#[test]
+fn a_resume_that_waits_does_not_repeat_a_late_success() {
+    for is_from_step in [false, true] {
+        let mut world = world(7);
+        world.create(minutely("r", Overlap::Allow), GOOD);
+        let lost = world.create(step("s", "r"), HANGS);
+        let last = world.create(step("t", "s"), GOOD);
+        let (run, flow) = lose(&mut world, lost);
+        world.habits.insert(lost, GOOD);
+        repair(&mut world, flow, RepairAction::Resume { from: is_from_step.then_some(lost) });
+        close(&mut world, &run, RunState::Succeeded);
+        world.run_to(DAY + 70_000);
+        assert_eq!([lost, last].map(|job| starts(&world, job)), [1 + usize::from(is_from_step), 1]);
+        assert_eq!(told(&world), ["failure s", "recovery s"]);
+        assert_eq!(world.ledger.health(), Ledger::default().health());
+    }
+}
+
+#[test]
+fn a_late_success_does_not_count_after_its_roll_back() {
+    for resumes_first in [false, true] {
+        let mut world = world(7);
+        world.create(minutely("r", Overlap::Allow), GOOD);
+        let lost = world.create(step("s", "r"), HANGS);
+        let undo = world.create(JobSpec { after: vec![Edge { job: "s".into(), on: On::Failure }], ..step("undo", "s") }, GOOD);
+        let (run, flow) = lose(&mut world, lost);
+        let row = Run { state: RunState::Succeeded, reason: None, ..world.ledger.run(run.id).unwrap() };
+        world.habits.insert(lost, GOOD);
+        world.run_to(DAY + 70_000);
+        assert_eq!(starts(&world, undo), 1);
+
+        if resumes_first {
+            repair(&mut world, flow, RepairAction::Resume { from: None });
+        }
+        world.apply(vec![Command::Correct { at: world.now, run: Box::new(row) }]);
+        assert_eq!(Verdict::of_run(&world.ledger.run(run.id).unwrap()), Verdict::new(OccurrenceResult::Failed, Cause::RolledBack));
+        assert_eq!(told(&world), ["failure s"]);
+        if !resumes_first {
+            repair(&mut world, flow, RepairAction::Resume { from: None });
+        }
+        world.run_to(DAY + 75_000);
+        assert_eq!(starts(&world, lost), 2);
+        assert_eq!(told(&world), ["failure s", "recovery s"]);
+    }
+}
+
 #[test]
 fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
     for (is_repeat, is_during_repair, repairs) in [(false, false, 1), (false, true, 1), (true, false, 2), (true, true, 2)] {
         let mut world = world(7);
         let root = world.create(minutely("r", Overlap::Allow), GOOD);
         let lost = world.create(step("s", "r"), HANGS);
-        world.run_to(DAY + 65_000);
-        let run = world.ledger.open_runs_of(lost).next().unwrap().clone();
-        let (at, flow) = (world.now, world.ledger.flow_of(run.id).unwrap());
-        close(&mut world, &run, RunState::Lost);
-
-        let repair = |world: &mut World, number, action| {
-            let request = Request { id: uuid::Uuid::from_u128(number), is_named: false };
-            let repair = Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() };
-            world.apply(vec![Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))]);
-        };
+        let (run, flow) = lose(&mut world, lost);
         for number in 1..=repairs {
-            repair(&mut world, number, if is_repeat { RepairAction::RepeatFrom(root) } else { RepairAction::Resume { from: None } });
+            repair(&mut world, flow, if is_repeat { RepairAction::RepeatFrom(root) } else { RepairAction::Resume { from: None } });
             if is_during_repair && number == repairs {
                 close(&mut world, &run, RunState::Succeeded);
                 world.ledger = Ledger::decode(&world.ledger.encode()).unwrap();
             }
-            world.apply(vec![Command::Cancel { at, run: flow, reason: Reason::Requested }]);
+            world.apply(vec![Command::Cancel { at: world.now, run: flow, reason: Reason::Requested }]);
         }
         if !is_during_repair {
             close(&mut world, &run, RunState::Succeeded);
@@ -156,7 +218,7 @@ fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
         assert_eq!(told(&world), ["failure s", "recovery s"]);
         assert_eq!(world.ledger.health(), Ledger::default().health());
 
-        repair(&mut world, 9, RepairAction::Resume { from: None });
+        repair(&mut world, flow, RepairAction::Resume { from: None });
         assert_eq!(world.ledger.open_flows().count(), 0, "no step is left to run");
     }
 }

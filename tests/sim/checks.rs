@@ -1,7 +1,7 @@
 //! The checks of the simulation: those of workers at each step, and the final ones after all faults.
 
 use chrono_flow_agent::runs::{Ended, Launch};
-use chrono_flow_model::{JobId, Reason, Run};
+use chrono_flow_model::{JobId, Reason, Run, Trigger};
 
 use crate::calendars;
 use crate::flows::Counts;
@@ -117,10 +117,11 @@ impl Sim {
         check!(EndIsFinal, store.kept.replaced_by_loss.is_empty(), "these are now lost: {:?}", store.kept.replaced_by_loss);
         for (id, (_, run)) in &store.kept.rows {
             let is_known = self.witness.history.rows.contains_key(id) || self.witness.earlier.contains(id);
-            // A new ledger writes the row of a lost manual fan-out past its log (PROTOCOL A5).
+            // A new ledger writes the row of a lost repair, or of a lost manual fan-out, past its log (PROTOCOL A5).
             let flow_of = |run: &Run| run.flow.as_ref().map(|place| place.id);
             let mut parts = store.kept.rows.values().map(|(_, row)| row).filter(|row| row.is_part() && flow_of(row) == flow_of(run));
-            let is_known = is_known || run.reason == Some(Reason::Unknown) && parts.any(|part| self.witness.earlier.contains(&part.id));
+            let is_lost = run.trigger == Trigger::Repeat || parts.any(|part| self.witness.earlier.contains(&part.id));
+            let is_known = is_known || run.reason == Some(Reason::Unknown) && is_lost;
             check!(HistoryRecorded, is_known, "the store has run {id}, which nobody has heard of");
             check!(HistoryRecorded, run.state.is_final(), "the store has a run that has not ended: {run:?}");
         }

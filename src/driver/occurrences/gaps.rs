@@ -19,14 +19,14 @@ const ROWS_AT_ONCE: usize = 1_000;
 const JOBS_AT_ONCE: usize = 200;
 const GAPS_PER_ENTRY_MAX: usize = 500;
 
-/// `to` is the last instant that this ledger has not decided. Returns the times of the manual fan-outs that are still to be judged.
+/// `to` is the last instant that this ledger has not decided. Returns the times of manual fan-outs and repairs, which are not judged yet.
 pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId, UnixMs)>> {
-    let mut manual = Vec::new();
+    let mut by_hand = Vec::new();
     let mut after = JobId(0);
     loop {
         let mut reader = Reader::strict(inner);
         let jobs = Vec::from_iter(reader.ledger.jobs_after(after).take(JOBS_AT_ONCE).map(|job| job.unpack()));
-        let Some(last) = jobs.last() else { return Ok(manual) };
+        let Some(last) = jobs.last() else { return Ok(by_hand) };
         after = last.id;
         let of_ledger = move |ledger: &Ledger| live_runs::runs(ledger, &runs_up_to(to, None), None, usize::MAX);
         let live = inner.look(reader.ledger.clone(), of_ledger).await;
@@ -38,9 +38,12 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
             runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
             let mut gaps = reader.gaps_before_edits(job, (after, to), &runs).await?;
             gaps.extend(gaps::find(&reader.ledger, job, (after, to), &runs));
-            let wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());
+            let mut wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());
+            for stray in Vec::from_iter(gaps::stray_repairs(&runs).filter(|_| !job.spec.after.is_empty())) {
+                wholes.extend(reader.flow_of_stray(stray).await?.and_then(|flow| gaps::lost_repair(&flow, stray, inner.clock.wall())));
+            }
             let is_lost = |run: &&Run| run.trigger == Trigger::Manual && run.reason == Some(Reason::Unknown) && run.flow.is_some();
-            manual.extend(runs.iter().chain(&wholes).filter(is_lost).map(|run| (run.job_id, run.scheduled_at)));
+            by_hand.extend(runs.iter().filter(is_lost).chain(&wholes).map(|run| (run.job_id, run.scheduled_at)));
             record_unknown(inner, wholes.into_iter().map(|run| RunRecord::new(0, run)).collect()).await?;
             found.extend(reader.with_newest_done(job.id, gaps).await?);
         }
@@ -69,7 +72,8 @@ pub async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow
 
 fn may_have_gaps(job: &Job, to: UnixMs) -> bool {
     let first_fire = timers::fires(job).and_then(|fires| fires.next_after(job.effective_from));
-    job.revision > 1 || job.spec.fan_out.is_some() || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
+    let has_ties = job.spec.fan_out.is_some() || !job.spec.after.is_empty();
+    job.revision > 1 || has_ties || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
 }
 
 fn runs_up_to(to: UnixMs, job: Option<JobId>) -> RunFilter {

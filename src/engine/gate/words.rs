@@ -140,7 +140,7 @@ fn for_locks(ledger: &Ledger, run: &OpenRun) -> Option<Wait> {
 }
 
 fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
-    let version = new_feature(ledger, run).map(|it| format!(" with an upgraded version, because {it}")).unwrap_or_default();
+    let version = new_feature(ledger, run).map(|it| format!(", and {it}")).unwrap_or_default();
     match ledger.bound_to(run.id) {
         Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}{version}")),
         None if ledger.backfill_of(run.id).is_some() => {

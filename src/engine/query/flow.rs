@@ -3,6 +3,7 @@
 //! While the ledger has the group, that decides, and rows only add details. So the database may be down. Later the rows are enough.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_ledger::{End, Group, Ledger, Member};
@@ -19,7 +20,8 @@ pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
 /// Of two rows with the same id, the later one counts. None if neither the ledger nor a row knows the flow.
 pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>) -> Option<Flow> {
     let rows: HashMap<RunId, &Run> = rows.map(|run| (run.id, run)).collect();
-    let group = ledger.group(id);
+    let group = ledger.group(id).map(|group| with_late_successes(group));
+    let group = group.as_ref();
     let (steps, scheduled_at, resumes) = match group {
         Some(group) => (steps_of_group(ledger, id, group, &rows), group.scheduled_at, group.resumes),
         None => {
@@ -34,6 +36,15 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
     };
     let is_resumable = group.is_some() && state.is_final();
     Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, slowest_path: slowest_path(&steps), steps })
+}
+
+/// The end of a lost step stays in the ledger, because it has decided about the edges (PROTOCOL I1).
+fn with_late_successes(group: &Group) -> Group {
+    let corrected = |step: &Arc<Member>| match step.counted().filter(|end| end.state == RunState::Succeeded) {
+        Some(end) if group.ended_at.is_some() && !step.has_succeeded() => Arc::new(Member { end: Some(end), ..Member::clone(step) }),
+        _ => step.clone(),
+    };
+    Group { members: group.members.iter().map(corrected).collect(), ..group.clone() }
 }
 
 fn steps_of_group(ledger: &Ledger, id: RunId, group: &Group, rows: &HashMap<RunId, &Run>) -> Vec<Step> {

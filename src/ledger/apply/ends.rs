@@ -161,11 +161,14 @@ impl Ledger {
         place.0
     }
 
-    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
+    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, mut row: Run) -> Reply {
         if self.open.contains_key(&row.id) {
             return Reply::Refused;
         }
-        if row.state == RunState::Succeeded {
+        if row.state == RunState::Succeeded && self.level() >= OCCURRENCES && self.flows.is_rolled_back(&row) {
+            row.reason = Some(Reason::RolledBack);
+        }
+        if row.state == RunState::Succeeded && row.reason != Some(Reason::RolledBack) {
             let member = self.take_late_success(turn, at, &row);
             if member.is_none() && self.is_of_schedule(&row) {
                 self.cover_lone(turn, row.job_id, row.scheduled_at);
@@ -194,6 +197,11 @@ impl Ledger {
         // A row is also written again when its output arrives.
         let is_news =
             member.is_none_or(|place| self.flows.member_mut(place).is_some_and(|it| it.last.is_some_and(|last| last.state != row.state)));
+
+        if let Some(place) = member.filter(|place| retry.is_none() && is_news && self.flows.is_resumed(*place)) {
+            self.spare_resumed(turn, at, place, row);
+            return member;
+        }
 
         // The success counts if the retry never starts, so the flow goes on. The values of two tries of a part would be mixed.
         if let Some(retry) = retry.as_ref().filter(|retry| judges && (retry.assigned.is_none() || !self.is_part(retry.id))) {

@@ -17,6 +17,8 @@ pub(crate) struct Round {
     pub kind: RoundKind,
     /// The steps that health has taken in, and those that a repair has not selected. The root stands for the whole flow.
     pub judged: BTreeSet<u32>,
+    /// The steps that run only for the work that has not succeeded.
+    pub resumed: BTreeSet<u32>,
     /// A command of this round was tried. Until then, a repair replaces nothing.
     pub has_run: bool,
     /// A later occurrence was done when the repair began.

@@ -56,6 +56,8 @@ pub enum Cause {
     Restored,
     /// The history lacks some of its steps.
     NoRecord,
+    /// A lost command succeeded, but its steps with `on: failure` may have undone its work.
+    RolledBack,
 }
 
 /// Whether somebody wanted work to be left out. Of several causes, the lowest explains a flow best.
@@ -88,6 +90,7 @@ impl Cause {
             Reason::Upstream => Cause::Upstream,
             Reason::Unknown => Cause::Restored,
             Reason::FlowLost => Cause::NoRecord,
+            Reason::RolledBack => Cause::RolledBack,
         }
     }
 
@@ -96,9 +99,8 @@ impl Cause {
         match self {
             Overlap | QueueFull | Replaced | Superseded => Intent::GaveWay,
             Paused | Calendar | Requested | Deleted | NotNeeded | MarkedDone => Intent::Asked,
-            Failed | TimedOut | Lost | Late | NoWorker | WorkerStopped | Lock | Needs | Halted | Upstream | Restored | NoRecord => {
-                Intent::Unwanted
-            }
+            Failed | TimedOut | Lost | Late | NoWorker | WorkerStopped | Lock | Needs | Halted | Upstream => Intent::Unwanted,
+            Restored | NoRecord | RolledBack => Intent::Unwanted,
         }
     }
 
@@ -132,6 +134,7 @@ impl Cause {
             Cause::MarkedDone => "was marked as done by hand",
             Cause::Restored => "may or may not have run, because the server was restored from an earlier backup, or has lost its ledger",
             Cause::NoRecord => "has no record of some of its work",
+            Cause::RolledBack => "was lost, and its steps for a failure may have undone the success that its worker reported later",
         }
     }
 }

@@ -21,6 +21,9 @@ pub fn sentence(run: &Run) -> String {
             Some(note) => format!("No command ran, and {}.", note.trim_end_matches('.')),
             None => verdict.sentence(None),
         },
+        RunState::Succeeded if !is_group && run.started_at.is_none() && run.retry_of.is_some() => {
+            "No command ran, because the lost attempt before it had succeeded after all.".to_owned()
+        }
         RunState::Succeeded if is_group => format!("It succeeded{took}{cause}."),
         RunState::Succeeded => format!("It ran on {worker}, and succeeded{took}."),
         RunState::Failed if is_group && run.error.is_none() => verdict.sentence(None),
@@ -120,6 +123,7 @@ pub fn because(reason: Reason) -> &'static str {
         Reason::Needs => "a job in `needs` did not succeed within `wait_max_s`",
         Reason::Calendar => "its calendar was closed",
         Reason::FlowLost => "the rest of its flow was lost with the data of the controllers",
+        Reason::RolledBack => "it had been given up as lost, and its steps for a failure may have undone its work",
     }
 }
 

@@ -191,6 +191,8 @@ pub enum Reason {
     Calendar,
     /// It succeeded, but the controllers had lost their data, and with it the other steps or parts of its flow.
     FlowLost,
+    /// It succeeded, but it had been given up as lost, and its steps with `on: failure` had got their turn.
+    RolledBack,
 }
 
 impl Reason {
@@ -219,6 +221,7 @@ impl Reason {
             Reason::Needs => "needs",
             Reason::Calendar => "calendar",
             Reason::FlowLost => "flow_lost",
+            Reason::RolledBack => "rolled_back",
         }
     }
 

@@ -91,6 +91,7 @@ impl Verdict {
     pub fn of_try(state: RunState, reason: Option<Reason>, has_started: bool) -> Verdict {
         match state {
             RunState::Queued | RunState::Staged | RunState::Running | RunState::Unreachable => Verdict::OPEN,
+            RunState::Succeeded if reason == Some(Reason::RolledBack) => Verdict::new(Failed, Cause::RolledBack),
             RunState::Succeeded => Verdict::DONE,
             RunState::Failed => Verdict::new(Failed, Cause::Failed),
             RunState::TimedOut => Verdict::new(Failed, Cause::TimedOut),

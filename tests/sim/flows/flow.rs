@@ -15,9 +15,11 @@ pub struct Flow {
     pub steps: BTreeMap<JobId, Step>,
     pub resumes: u32,
     pub is_cancelled: bool,
+    /// The steps before a resume that has not run yet, if one of them was lost.
+    pub before: Option<BTreeMap<JobId, Step>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Step {
     after: Vec<(JobId, On)>,
     /// It can't run, because an ancestor was deleted before the flow began.
@@ -42,6 +44,8 @@ pub struct Member {
     pub ended: Option<RunId>,
     /// That attempt was lost, and has turned out to be a success.
     pub is_corrected: bool,
+    /// Its values, if that success came while the member waited for its resume.
+    pub spared: Option<Values>,
     pub worker: Option<WorkerId>,
 }
 
@@ -76,7 +80,7 @@ impl Flow {
             (*job, Step { after, is_orphan, ..Step::default() })
         };
         let steps = later.iter().map(step).chain([(root.job_id, Step::default())]).collect();
-        Flow { root: root.job_id, due: root.scheduled_at, steps, resumes: 0, is_cancelled: false }
+        Flow { root: root.job_id, due: root.scheduled_at, steps, resumes: 0, is_cancelled: false, before: None }
     }
 
     pub fn step(&mut self, job: JobId) -> &mut Step {
@@ -102,6 +106,8 @@ impl Flow {
 
     pub fn resume(&mut self, from: Option<JobId>) {
         check!(ResumeKeepsSuccesses, !self.is_open(), "an open flow is resumed: {self:#?}");
+        let is_lost = |step: &Step| matches!(step.whole.tried, Some((Lost, _)));
+        self.before = self.before.take().or_else(|| self.steps.values().any(is_lost).then(|| self.steps.clone()));
         let is_asked = |job: JobId| from.is_some_and(|from| from == job || self.ancestors(job).contains(&from));
         let plan: Vec<_> = self.steps.keys().map(|job| (*job, is_asked(*job), self.is_unfinished(*job))).collect();
         for (job, is_asked, _) in plan.into_iter().filter(|(_, is_asked, is_unfinished)| *is_asked || *is_unfinished) {
@@ -113,6 +119,12 @@ impl Flow {
             }
         }
         (self.resumes, self.is_cancelled) = (self.resumes + 1, false);
+    }
+
+    /// Whether a step for a failure of this one has got its turn.
+    pub fn has_rolled_back(&self, job: JobId) -> bool {
+        let steps = self.steps.values().chain(self.before.iter().flat_map(BTreeMap::values));
+        steps.filter(|step| step.after.contains(&(job, On::Failure))).any(|step| step.whole.run.is_some())
     }
 
     /// Whether a step did not succeed, or was skipped because of such a step.

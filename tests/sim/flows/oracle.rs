@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Write};
-use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Run, RunId, RunState, Trigger, UnixMs, Values};
+use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
 use uuid::Uuid;
 
 use crate::calendars::LAST_SUCCESS;
 use crate::guardian::Started;
 
-use super::flow::{Flow, Member};
+use super::flow::{Flow, Member, Step};
 use super::gate::{Gate, selects};
 use super::jobs::Jobs;
 use super::values::{SHARD, written};
@@ -183,7 +183,8 @@ impl Oracle {
         check!(MemberRunsOnce, is_next && !member.has_succeeded(), "{run:?} repeats {member:?}");
         check!(PartOnItsWorker, member.worker.is_none() || member.worker == place.worker, "{place:?} was {member:?}");
         let tried = member.tried.filter(|_| run.trigger == Trigger::Retry || place.part.is_some());
-        *member = Member { run: Some(run.id), tried, ended: member.ended, worker: place.worker.clone(), ..Member::default() };
+        let spared = member.spared.take();
+        *member = Member { run: Some(run.id), tried, ended: member.ended, spared, worker: place.worker.clone(), ..Member::default() };
         self.members.insert(run.id, (place.id, place.part));
     }
 
@@ -241,9 +242,10 @@ impl Oracle {
             let values = flow.values_for(run.job_id, &self.jobs.specs[&run.job_id]);
             check_eq!(RightValues, values, None, "{run:?} fails, and its ancestors agree");
         }
+        let has_run = run.started_at.is_some() || !matches!(run.state, RunState::Skipped | RunState::Cancelled);
+        flow.before.take_if(|_| has_run);
         let member = flow.member(run.job_id, part);
         let own = (run.state, run.reason);
-        let has_run = run.started_at.is_some() || !matches!(run.state, RunState::Skipped | RunState::Cancelled);
         // A try that never started leaves the one before it. A cancellation still decides about the edges.
         if let Some(before) = member.tried.filter(|_| !has_run) {
             member.end = Some(if is_skipped || before.0 == RunState::Succeeded { before } else { own });
@@ -252,7 +254,9 @@ impl Oracle {
         member.end = Some(own);
         member.tried = has_run.then_some(own);
         member.ended = Some(run.id);
-        if run.state != RunState::Lost {
+        if run.state == RunState::Succeeded && run.started_at.is_none() && (part.is_some() || !has_parts) {
+            member.values = member.spared.take().unwrap_or_else(|| violated!(ResumeKeepsSuccesses, "{run:?} has done nothing"));
+        } else if run.state != RunState::Lost {
             member.values = self.written.remove(&run.id).unwrap_or_default();
         }
     }
@@ -261,7 +265,16 @@ impl Oracle {
     fn corrected(&mut self, id: RunId, applied: &Applied) -> Option<()> {
         let (flow, part) = self.members.get(&id).filter(|_| applied.before.open_run(id).is_none())?;
         let run = applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
-        let step = self.flows.get_mut(flow)?.step(run.job_id);
+        let flow = self.flows.get_mut(flow)?;
+        if run.reason == Some(Reason::RolledBack) {
+            check!(EdgesHold, flow.has_rolled_back(run.job_id), "nothing has rolled back {run:?}");
+            return None;
+        }
+        let (is_open, has_it) = (flow.is_open(), |step: &Step| step.parts.iter().chain([&step.whole]).any(|it| it.ended == Some(id)));
+        if let Some(before) = flow.before.take_if(|before| !is_open && before.values().any(has_it)) {
+            flow.steps = before;
+        }
+        let step = flow.step(run.job_id);
         let member = part.map_or(Some(&mut step.whole), |part| step.parts.get_mut(part as usize))?;
         let retry = member.run.and_then(|run| applied.before.open_run(run)).filter(|run| run.trigger == Trigger::Retry);
         let counts = member.end.is_some() || retry.is_some_and(|retry| retry.assigned.is_none() || part.is_none());
@@ -270,6 +283,8 @@ impl Oracle {
             member.is_corrected = member.end.is_some();
             member.tried = Some((RunState::Succeeded, None));
             self.counts.corrected += 1;
+        } else if member.ended == Some(id) && retry.is_none() {
+            member.spared = Some(self.written.remove(&id)?);
         }
         Some(())
     }

@@ -267,7 +267,10 @@ fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
 fn a_fire_that_has_waited_through_edits_is_told_after_a_lost_ledger() {
     let mut site =
         Site::new("{name: never}\n{name: report, needs: [{job: never}], notify: {to: [ops]}}\n{name: sync, notify: {to: [ops]}}");
+    site.admin.send("PUT /calendars/bank", json!({"weekdays": WEEK}), 201);
+    ["report", "sync"].into_iter().for_each(|job| drop(site.patch(job, json!({"calendar": "bank"}))));
     let (done, waited) = (site.fire_to("sync", "done"), site.fire("report"));
+    site.admin.send("PUT /calendars/bank", json!({"weekdays": WEEK, "closed": {&instant(waited + 50 * DAY_MS)[..10]: ""}}), 200);
     for job in ["report", "sync"] {
         site.patch(job, json!({"description": "edited"}));
         site.patch(job, json!({"schedule": schedule_for(waited + 100 * DAY_MS)}));
@@ -304,6 +307,27 @@ fn a_step_that_has_outlived_its_flow_is_repeated_with_the_whole_flow() {
     let days = Vec::from_iter(site.notes("pay").into_iter().chain(site.notes("bill")));
     assert_eq!(days, [days[0].as_str(); 3]);
     assert!(days[0].starts_with("20"));
+}
+
+#[test]
+fn a_flow_is_not_done_if_its_repeat_is_lost_in_a_later_step() {
+    let mut site = Site::new(FLOW);
+    let due = site.fire_to("bill", "done");
+    site.set("pay", "hold");
+    site.ask("repeat", "bill", due, json!({"from": "pay"}), 202);
+    site.wait_starts("pay", 2);
+    site.lose_ledger();
+    site.clear("pay", "hold");
+
+    site.hears("ops", &["bill missed"]);
+    site.hears("team", &["mail missed"]);
+    ["bill", "mail"].into_iter().for_each(|job| drop(site.ends(job, due, "unknown")));
+    site.repeat("bill", due);
+    site.hears("ops", &["bill recovery"]);
+    site.lose_ledger();
+    wait_until_ms(now_ms() + 8_000);
+    site.ends("bill", due, "done");
+    assert_eq!(site.done("mail"), [due; 2]);
 }
 
 #[test]

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{Gap, Ledger, Skip};
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::schedule::{Entry, JobFires};
-use chrono_flow_model::{Job, Membership, Move, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Job, Membership, Move, Occurrence, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use crate::query::calendars::backfill::REACH_MS;
 use crate::timers;
@@ -20,7 +21,9 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     let has_run = |at: UnixMs| spans.iter().any(|(first, last)| (*first..=*last).contains(&at));
 
     let calendar = job.spec.calendar.as_deref().and_then(|name| ledger.calendar(name));
-    let after = calendar.map_or(after, |calendar| after.max(calendar.effective_from)).max(job.effective_from);
+    let edited_at = calendar.map_or(UnixMs::MIN, |calendar| calendar.effective_from);
+    // A closed day has left a row, but a day that was not in `business_days` has none.
+    let after = if job.spec.business_days.is_empty() { after } else { after.max(edited_at) }.max(job.effective_from);
     let without_run = |fires: &JobFires, reason: Reason| {
         let ranges = uncovered(&spans, after, to).flat_map(|(after, to)| fires.stretches(after).iter().map(move |it| it.range(after, to)));
         Vec::from_iter(ranges.flatten().map(|(from, to, count)| Skip { job: job.id, from, to, count, reason }))
@@ -30,12 +33,17 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     let mut due = Vec::new();
     for entry in timers::agenda(ledger, job).walk(job.effective_from.max(after - REACH_MS), to) {
         match entry {
-            Entry::Moved(moved) if moved.from.min(moved.to) > after && !has_run(moved.from) && !has_run(moved.to) => {
+            Entry::Moved(moved) if moved.from.min(moved.to) > after.max(edited_at) && !has_run(moved.from) && !has_run(moved.to) => {
                 gaps.push(Gap::Moved(Move::clone(&moved)));
             }
             Entry::Landed(moved) if has_run(moved.from) => {}
             Entry::Skipped { fires, reason, cause } => {
-                gaps.extend(without_run(&fires, reason).into_iter().map(|fires| Gap::LeftOut(fires, cause.clone())));
+                gaps.extend(
+                    without_run(&fires, reason)
+                        .into_iter()
+                        .filter(|fires| fires.to > edited_at)
+                        .map(|fires| Gap::LeftOut(fires, cause.clone())),
+                );
             }
             entry => due.extend(entry.into_due()),
         }
@@ -73,6 +81,33 @@ pub fn manual_fan_outs(after: UnixMs, runs: &[Run], gaps: &[Gap], now: UnixMs) -
         Some((id, row))
     };
     Vec::from_iter(BTreeMap::from_iter(parts.filter_map(whole)).into_values())
+}
+
+/// The runs of a step that have outlived the repair of their flow.
+pub fn stray_repairs(runs: &[Run]) -> impl Iterator<Item = &Run> {
+    let is_stray = |run: &Run| runs.iter().all(|it| it.id != run.id || it.flow.is_none());
+    runs.iter().filter(move |run| matches!(run.trigger, Trigger::Repeat | Trigger::Resume) && is_stray(run))
+}
+
+/// A row for the repair of which only `stray` is left, if the history shows its flow as done before it.
+pub fn lost_repair(family: &Family, stray: &Run, now: UnixMs) -> Option<Run> {
+    let is_outdated = |root: &&Occurrence| root.result == OccurrenceResult::Done && root.finished_at < stray.started_at.or(Some(now));
+    let root = family.run(family.occurrences.first().filter(is_outdated)?.run_id)?;
+    let id = RunId::at(root.scheduled_at, !stray.id.0.as_u128());
+    let flow = RunId::at(root.scheduled_at, !root.id.0.as_u128() ^ stray.id.0.as_u128());
+    let place = Membership { id: flow, parts: None, resumes: 1, released_at: now, ..*root.flow.clone()? };
+    let mut row = Run {
+        job_name: root.job_name.clone(),
+        job_revision: root.job_revision,
+        retry_of: Some(root.id),
+        attempt: root.attempt.saturating_add(1),
+        moved_from: root.moved_from,
+        parameters: root.parameters.clone(),
+        flow: Some(Box::new(place)),
+        ..Run::blank(id, root.job_id, Trigger::Repeat, root.scheduled_at, RunState::Skipped)
+    };
+    row.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), now));
+    Some(row)
 }
 
 /// The times in (`after`, `to`] outside of these sorted spans, in the same form.

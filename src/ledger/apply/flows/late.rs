@@ -7,7 +7,7 @@ use crate::groups::{End, FlowState, Group, GroupId, Member, Unreplaced};
 use crate::state::Ledger;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Epoch, Run, RunId, RunState, Values};
+use chrono_flow_model::{Epoch, On, Outcome, Run, RunId, RunState, UnixMs, Values};
 
 impl Ledger {
     /// The member whose newest result is this row. The run may be recorded, and so have no seat.
@@ -17,9 +17,51 @@ impl Ledger {
         let mut groups = self.flows.groups.iter().filter(|(_, group)| group.scheduled_at == row.scheduled_at);
         groups.find_map(|(id, group)| Some((*id, group.members.iter().position(has_it)?)))
     }
+
+    /// A lost member has succeeded while its resume waits. Unless a worker has the new run, that needs no command.
+    pub(crate) fn spare_resumed(&mut self, turn: &mut Turn, at: UnixMs, place: (GroupId, usize), row: &Run) -> Option<()> {
+        let waiting = self.flows.member_mut(place)?.run.and_then(|run| self.open.get(&run)).cloned();
+        if waiting.as_ref().is_some_and(|run| run.assigned.is_some() || self.is_spread(run.id)) {
+            return None;
+        }
+        self.flows.note_late_success(turn, place, row)?;
+        // A member that is still pending ends in this way when it is released.
+        let run = waiting?;
+        self.end(turn, &run, &spared(at));
+        self.tell_end(run.id);
+        Some(())
+    }
+}
+
+/// The end of a resumed run whose work is done already.
+pub(super) fn spared(at: UnixMs) -> Outcome {
+    Outcome { error: Some("the lost attempt before it has succeeded".into()), ..Outcome::unstarted(RunState::Succeeded, None, at) }
 }
 
 impl FlowState {
+    /// Whether a step with `on: failure` has got its turn because this run was lost. Its success then comes too late for the flow.
+    pub(crate) fn is_rolled_back(&self, row: &Run) -> bool {
+        let is_in = |flow: &Group| {
+            let lost = |(step, number): (&Arc<Member>, u32)| {
+                Some((number, step.last.filter(|it| it.run == row.id && it.state == RunState::Lost)?))
+            };
+            let Some((number, lost)) = flow.members.iter().zip(0..).find_map(lost) else { return false };
+            let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
+            let mut steps = flow.members.iter().filter(|step| step.after.iter().any(|edge| edge.step == number && edge.on == On::Failure));
+            steps.any(|step| step.open_run().is_some() || step.last.is_some_and(has_followed))
+        };
+        let same_time =
+            self.groups.range(GroupId::of_flow(RunId::at(row.scheduled_at, 0))..=GroupId::of_flow(RunId::at(row.scheduled_at, u128::MAX)));
+        let before = |id: &GroupId| self.rounds.get(&id.flow)?.unreplaced.as_ref()?.groups.get(&None);
+        same_time.filter(|(id, _)| id.step.is_none()).any(|(id, flow)| is_in(flow) || before(id).is_some_and(|flow| is_in(flow)))
+    }
+
+    /// Whether an open repair is to run this member only if it has not succeeded (PROTOCOL I9).
+    pub(crate) fn is_resumed(&self, (id, number): (GroupId, usize)) -> bool {
+        let is_selected = self.rounds.get(&id.flow).is_some_and(|round| round.resumed.contains(&id.step.unwrap_or(number as u32)));
+        is_selected && self.groups.get(&id).and_then(|group| group.members.get(number)).is_some_and(|member| member.end.is_none())
+    }
+
     /// A lost member has turned out to be a success (PROTOCOL F3). Neither its retry nor a resume must repeat it.
     pub(crate) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
         let attempt = self.member_mut(place)?.last?.attempt;

@@ -10,6 +10,7 @@ use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger};
 
+use super::late::spared;
 use super::result::GroupTurn;
 
 impl Ledger {
@@ -59,7 +60,9 @@ impl GroupTurn<'_, '_> {
     fn release(&mut self, number: usize) -> Result<RunId, Broken> {
         let (run, membership) = self.next_run(number)?;
         let group = self.ledger.flows.group(self.id)?;
-        let objection = self.mark(number).or(self.objection(group, group.member(number)?, &run));
+        let member = group.member(number)?;
+        let is_done = self.ledger.flows.is_resumed((self.id, number)) && member.last.is_some_and(|last| last.state == RunState::Succeeded);
+        let objection = self.mark(number).or(self.objection(group, member, &run)).or(is_done.then(|| spared(self.at)));
         // Later steps get their parameters at the gate.
         let given = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0);
 

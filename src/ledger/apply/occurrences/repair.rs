@@ -162,6 +162,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     }
     round.kind = if matches!(action, RepairAction::Resume { .. }) { RoundKind::Resume } else { RoundKind::Repeat };
     round.judged.clear();
+    round.resumed.clear();
 
     let selections = action.select(&flow);
     for ((member, selection), step) in flow.members.iter_mut().zip(selections).zip(0..) {
@@ -174,6 +175,8 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
         if selection == Selection::Anew {
             member.values.clear();
             forget_parts(ledger, GroupId::of_parts(id, step));
+        } else {
+            round.resumed.insert(step);
         }
         match &action {
             RepairAction::MarkDone { job, note, values } if *job == member.job => {
