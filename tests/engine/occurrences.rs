@@ -198,6 +198,22 @@ fn a_late_success_does_not_count_after_its_roll_back() {
 }
 
 #[test]
+fn a_resume_keeps_the_successes_from_before_a_repeat_that_never_started() {
+    let mut world = world(7);
+    let root = world.create(minutely("r", Overlap::Allow), GOOD);
+    let failing = world.create(step("s", "r"), BAD);
+    world.run_to(DAY + 65_000);
+    let flow = world.ledger.flow_of(world.history.values().find(|run| run.job_id == failing).unwrap().id).unwrap();
+    repair(&mut world, flow, RepairAction::Resume { from: Some(root) });
+    world.apply(vec![Command::Cancel { at: world.now, run: flow, reason: Reason::Requested }]);
+    world.habits.insert(failing, GOOD);
+    repair(&mut world, flow, RepairAction::Resume { from: None });
+    world.run_to(DAY + 70_000);
+    assert_eq!([root, failing].map(|job| starts(&world, job)), [1, 2]);
+    assert_eq!(told(&world), ["failure s", "recovery s"]);
+}
+
+#[test]
 fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
     for (is_repeat, is_during_repair, repairs) in [(false, false, 1), (false, true, 1), (true, false, 2), (true, true, 2)] {
         let mut world = world(7);

@@ -20,8 +20,13 @@ pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
 /// Of two rows with the same id, the later one counts. None if neither the ledger nor a row knows the flow.
 pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>) -> Option<Flow> {
     let rows: HashMap<RunId, &Run> = rows.map(|run| (run.id, run)).collect();
-    let group = ledger.group(id).map(|group| with_late_successes(group));
-    let group = group.as_ref();
+    let kept = ledger.group(id).map(|group| with_late_successes(group));
+    // Only the rows have a repair that never started.
+    let is_replaced = |group: &Group| {
+        let has_rows = || steps_of_rows(group.members.len() as u32, &rows).iter().all(|step| step.run.is_some());
+        ledger.has_unstarted_repair(id) && group.state() != RunState::Succeeded && has_rows()
+    };
+    let group = kept.as_ref().filter(|group| !is_replaced(group));
     let (steps, scheduled_at, resumes) = match group {
         Some(group) => (steps_of_group(ledger, id, group, &rows), group.scheduled_at, group.resumes),
         None => {
@@ -34,7 +39,8 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
         Some(group) => (group.state(), group.ended_at),
         None => (result_of_rows(&steps), steps.iter().filter_map(|step| step.run.as_ref()?.finished_at).max()),
     };
-    let is_resumable = group.is_some() && state.is_final();
+    let is_resumable = kept.is_some() && state.is_final();
+    let resumes = kept.as_ref().map_or(resumes, |group| group.resumes);
     Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, slowest_path: slowest_path(&steps), steps })
 }
 

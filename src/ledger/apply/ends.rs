@@ -188,7 +188,7 @@ impl Ledger {
 
     /// A lost run has succeeded (PROTOCOL F3). Its retry is dropped, unless a worker has it. Returns its place in a group.
     pub(super) fn take_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: &Run) -> Option<(GroupId, usize)> {
-        self.flows.undo_unstarted_repair(turn, row);
+        self.flows.keep_for_unreplaced(turn, row);
         let member = self.member_of_row(row);
         let retry = self.open_runs_of(row.job_id).find(|run| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry).cloned();
         let has_ended =

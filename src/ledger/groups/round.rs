@@ -40,16 +40,16 @@ pub(crate) struct Round {
     pub found_by: Option<RunId>,
     /// The root as it was, if it was deleted, or an edit may have changed its day. So all steps have the same day.
     pub first_root: Option<PackedJob>,
-    /// Only until a repair has run.
+    /// Only while the repair of a kept flow is open.
     pub unreplaced: Option<Unreplaced>,
 }
 
-/// A flow with a lost step, as it was before its repair. A late success of that step counts if no repair starts (PROTOCOL F3, K1).
+/// A flow as it was before its repair. It comes back if the repair never starts (PROTOCOL K1).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Unreplaced {
     /// The flow itself under `None`, and its fan-outs by their steps.
     pub groups: BTreeMap<Option<u32>, Arc<Group>>,
-    /// The successes that have arrived while the repair was open, with their values.
+    /// The successes of its lost runs that have arrived meanwhile, with their values (PROTOCOL F3).
     pub late: Vec<(Arc<Run>, Values)>,
 }
 

@@ -24,6 +24,9 @@ pub fn sentence(run: &Run) -> String {
         RunState::Succeeded if !is_group && run.started_at.is_none() && run.retry_of.is_some() => {
             "No command ran, because the lost attempt before it had succeeded after all.".to_owned()
         }
+        RunState::Succeeded if verdict.cause == Some(Cause::RolledBack) => {
+            format!("It ran on {worker}, and succeeded{took}. But {}.", because(Reason::RolledBack))
+        }
         RunState::Succeeded if is_group => format!("It succeeded{took}{cause}."),
         RunState::Succeeded => format!("It ran on {worker}, and succeeded{took}."),
         RunState::Failed if is_group && run.error.is_none() => verdict.sentence(None),

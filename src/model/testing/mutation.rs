@@ -184,7 +184,7 @@ pub enum Mutation {
     SkippedStepIsDone,
     /// PROTOCOL K1: in the history, a try that never started replaces the one before it.
     UnstartedTryCounts,
-    /// PROTOCOL K1: after a repair that never started, the ledger ignores the late success of a lost step.
+    /// PROTOCOL K1: in the ledger, a repair that never started replaces the tries before it.
     UnstartedRepairReplaces,
     /// PROTOCOL K2: a success ends a trouble although a later occurrence has failed.
     AnySuccessRecovers,

@@ -15,7 +15,7 @@ pub struct Flow {
     pub steps: BTreeMap<JobId, Step>,
     pub resumes: u32,
     pub is_cancelled: bool,
-    /// The steps before a resume that has not run yet, if one of them was lost.
+    /// The steps before a resume that has not run yet.
     pub before: Option<BTreeMap<JobId, Step>>,
 }
 
@@ -106,8 +106,7 @@ impl Flow {
 
     pub fn resume(&mut self, from: Option<JobId>) {
         check!(ResumeKeepsSuccesses, !self.is_open(), "an open flow is resumed: {self:#?}");
-        let is_lost = |step: &Step| matches!(step.whole.tried, Some((Lost, _)));
-        self.before = self.before.take().or_else(|| self.steps.values().any(is_lost).then(|| self.steps.clone()));
+        self.before = Some(self.steps.clone());
         let is_asked = |job: JobId| from.is_some_and(|from| from == job || self.ancestors(job).contains(&from));
         let plan: Vec<_> = self.steps.keys().map(|job| (*job, is_asked(*job), self.is_unfinished(*job))).collect();
         for (job, is_asked, _) in plan.into_iter().filter(|(_, is_asked, is_unfinished)| *is_asked || *is_unfinished) {
@@ -119,6 +118,15 @@ impl Flow {
             }
         }
         (self.resumes, self.is_cancelled) = (self.resumes + 1, false);
+    }
+
+    /// A resume that ends without a start, and leaves work, replaces nothing.
+    pub fn settle(&mut self) {
+        if !self.is_open()
+            && let Some(before) = self.before.take().filter(|_| self.steps.keys().any(|job| self.is_unfinished(*job)))
+        {
+            self.steps = before;
+        }
     }
 
     /// Whether a step for a failure of this one has got its turn.

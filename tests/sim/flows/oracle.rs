@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::calendars::LAST_SUCCESS;
 use crate::guardian::Started;
 
-use super::flow::{Flow, Member, Step};
+use super::flow::{Flow, Member};
 use super::gate::{Gate, selects};
 use super::jobs::Jobs;
 use super::values::{SHARD, written};
@@ -131,7 +131,8 @@ impl Oracle {
 
         released.iter().for_each(|(flow, run)| self.flows[flow].check_release(run, self.jobs.specs.get(&run.job_id).map(|it| &**it)));
         for id in touched {
-            let flow = &self.flows[&id];
+            let flow = self.flows.get_mut(&id).expect("it has joined");
+            flow.settle();
             flow.check(id, after);
             let open = self.open.entry(flow.root).or_default();
             _ = if flow.is_open() && flow.steps.len() > 1 { open.insert(id) } else { open.remove(&id) };
@@ -270,9 +271,9 @@ impl Oracle {
             check!(EdgesHold, flow.has_rolled_back(run.job_id), "nothing has rolled back {run:?}");
             return None;
         }
-        let (is_open, has_it) = (flow.is_open(), |step: &Step| step.parts.iter().chain([&step.whole]).any(|it| it.ended == Some(id)));
-        if let Some(before) = flow.before.take_if(|before| !is_open && before.values().any(has_it)) {
-            flow.steps = before;
+        let earlier = flow.before.iter_mut().flat_map(BTreeMap::values_mut).flat_map(|step| step.parts.iter_mut().chain([&mut step.whole]));
+        for member in earlier.filter(|member| member.ended == Some(id) && !member.is_corrected) {
+            (member.values, member.is_corrected, member.tried) = (self.written.get(&id)?.clone(), true, Some((RunState::Succeeded, None)));
         }
         let step = flow.step(run.job_id);
         let member = part.map_or(Some(&mut step.whole), |part| step.parts.get_mut(part as usize))?;

@@ -264,13 +264,13 @@ fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
 }
 
 #[test]
-fn a_fire_that_has_waited_through_edits_is_told_after_a_lost_ledger() {
+fn a_fire_that_has_waited_through_edits_of_job_and_calendar_is_told_after_a_lost_ledger() {
     let mut site =
         Site::new("{name: never}\n{name: report, needs: [{job: never}], notify: {to: [ops]}}\n{name: sync, notify: {to: [ops]}}");
     site.admin.send("PUT /calendars/bank", json!({"weekdays": WEEK}), 201);
     ["report", "sync"].into_iter().for_each(|job| drop(site.patch(job, json!({"calendar": "bank"}))));
     let (done, waited) = (site.fire_to("sync", "done"), site.fire("report"));
-    site.admin.send("PUT /calendars/bank", json!({"weekdays": WEEK, "closed": {&instant(waited + 50 * DAY_MS)[..10]: ""}}), 200);
+    site.admin.send("PUT /calendars/bank", json!({"weekdays": WEEK, "closed": {&instant(waited)[..10]: ""}}), 200);
     for job in ["report", "sync"] {
         site.patch(job, json!({"description": "edited"}));
         site.patch(job, json!({"schedule": schedule_for(waited + 100 * DAY_MS)}));

@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
-use crate::screen::or_empty;
+use crate::screen::{note, or_empty};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::{FanOut, JobId, Reason, RunId, RunState, UnixMs, WorkerId};
@@ -111,12 +111,28 @@ impl Step {
     pub fn name(&self) -> &str {
         self.job_name.as_deref().unwrap_or("(hidden)")
     }
+
+    /// A worker on which its command or one of its parts was given up.
+    pub fn lost_on(&self) -> Option<&WorkerId> {
+        let of_parts = self.parts.iter().map(|part| (&part.reason, &part.worker_id));
+        let mut ends = of_parts.chain(self.run.iter().map(|it| (&it.run.reason, &it.run.worker_id)));
+        ends.find(|(reason, _)| **reason == Some(Open::Known(Reason::WorkerLost)))?.1.as_ref()
+    }
 }
 
 impl Part {
     /// For example `part 3 on web-1`.
     pub fn name(&self, number: usize) -> String {
         format!("part {number}{}", or_empty(self.worker_id.as_ref().map(|worker| format!(" on {worker}"))))
+    }
+}
+
+/// Warns of a repair that may run beside the command that it replaces.
+pub fn warn_of_lost(job: &str, worker: Option<&WorkerId>) {
+    if let Some(worker) = worker {
+        note(format_args!(
+            "warning: {job} was given up, but may have succeeded or still be running on {worker}. Check before it runs twice"
+        ));
     }
 }
 

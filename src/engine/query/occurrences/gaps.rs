@@ -21,10 +21,9 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     let has_run = |at: UnixMs| spans.iter().any(|(first, last)| (*first..=*last).contains(&at));
 
     let calendar = job.spec.calendar.as_deref().and_then(|name| ledger.calendar(name));
-    let edited_at = calendar.map_or(UnixMs::MIN, |calendar| calendar.effective_from);
-    // A closed day has left a row, but a day that was not in `business_days` has none.
-    let after = if job.spec.business_days.is_empty() { after } else { after.max(edited_at) }.max(job.effective_from);
-    let without_run = |fires: &JobFires, reason: Reason| {
+    let since = after.max(job.effective_from);
+    let after = calendar.map_or(since, |calendar| since.max(calendar.effective_from));
+    let without_run = |fires: &JobFires, reason: Reason, (after, to): (UnixMs, UnixMs)| {
         let ranges = uncovered(&spans, after, to).flat_map(|(after, to)| fires.stretches(after).iter().map(move |it| it.range(after, to)));
         Vec::from_iter(ranges.flatten().map(|(from, to, count)| Skip { job: job.id, from, to, count, reason }))
     };
@@ -33,23 +32,21 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     let mut due = Vec::new();
     for entry in timers::agenda(ledger, job).walk(job.effective_from.max(after - REACH_MS), to) {
         match entry {
-            Entry::Moved(moved) if moved.from.min(moved.to) > after.max(edited_at) && !has_run(moved.from) && !has_run(moved.to) => {
+            Entry::Moved(moved) if moved.from.min(moved.to) > after && !has_run(moved.from) && !has_run(moved.to) => {
                 gaps.push(Gap::Moved(Move::clone(&moved)));
             }
             Entry::Landed(moved) if has_run(moved.from) => {}
             Entry::Skipped { fires, reason, cause } => {
-                gaps.extend(
-                    without_run(&fires, reason)
-                        .into_iter()
-                        .filter(|fires| fires.to > edited_at)
-                        .map(|fires| Gap::LeftOut(fires, cause.clone())),
-                );
+                gaps.extend(without_run(&fires, reason, (after, to)).into_iter().map(|fires| Gap::LeftOut(fires, cause.clone())));
             }
             entry => due.extend(entry.into_due()),
         }
     }
     let unknown = |fires| Gap::Unknown { fires, revision: job.revision, newest_done: None };
-    gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown).into_iter().map(unknown));
+    // Before the last change of the calendar, closed and moved fires have left rows. Days outside `business_days` have not.
+    let plain = timers::fires(job).filter(|_| after > since && job.spec.business_days.is_empty());
+    gaps.extend(plain.iter().flat_map(|fires| without_run(fires, Reason::Unknown, (since, after.min(to)))).map(unknown));
+    gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown, (after, to)).into_iter().map(unknown));
     gaps
 }
 

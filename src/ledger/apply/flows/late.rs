@@ -1,12 +1,12 @@
-//! Gives a flow the late success of a lost member (PROTOCOL F3). A repair that never starts must not have replaced that member (K1).
+//! Gives a flow the late success of a lost member (PROTOCOL F3).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::groups::{End, FlowState, Group, GroupId, Member, Unreplaced};
 use crate::state::Ledger;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, On, Outcome, Run, RunId, RunState, UnixMs, Values};
 
 impl Ledger {
@@ -41,19 +41,12 @@ pub(super) fn spared(at: UnixMs) -> Outcome {
 impl FlowState {
     /// Whether a step with `on: failure` has got its turn because this run was lost. Its success then comes too late for the flow.
     pub(crate) fn is_rolled_back(&self, row: &Run) -> bool {
-        let is_in = |flow: &Group| {
-            let lost = |(step, number): (&Arc<Member>, u32)| {
-                Some((number, step.last.filter(|it| it.run == row.id && it.state == RunState::Lost)?))
-            };
-            let Some((number, lost)) = flow.members.iter().zip(0..).find_map(lost) else { return false };
-            let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
-            let mut steps = flow.members.iter().filter(|step| step.after.iter().any(|edge| edge.step == number && edge.on == On::Failure));
-            steps.any(|step| step.open_run().is_some() || step.last.is_some_and(has_followed))
-        };
-        let same_time =
-            self.groups.range(GroupId::of_flow(RunId::at(row.scheduled_at, 0))..=GroupId::of_flow(RunId::at(row.scheduled_at, u128::MAX)));
-        let before = |id: &GroupId| self.rounds.get(&id.flow)?.unreplaced.as_ref()?.groups.get(&None);
-        same_time.filter(|(id, _)| id.step.is_none()).any(|(id, flow)| is_in(flow) || before(id).is_some_and(|flow| is_in(flow)))
+        let (first, last) = (RunId::at(row.scheduled_at, 0), RunId::at(row.scheduled_at, u128::MAX));
+        let mut flows = self.groups.range(GroupId::of_flow(first)..=GroupId::of_flow(last)).filter(|(id, _)| id.step.is_none());
+        flows.any(|(id, _)| {
+            let now = self.groups_of(id.flow).map(|(id, group)| (id.step, group.clone())).collect();
+            has_rolled_back(&now, row.id) || self.round(id.flow).unreplaced.as_ref().is_some_and(|it| has_rolled_back(&it.groups, row.id))
+        })
     }
 
     /// Whether an open repair is to run this member only if it has not succeeded (PROTOCOL I9).
@@ -75,54 +68,29 @@ impl FlowState {
         Some(())
     }
 
-    /// A kept flow as it is before its repair. None if no step is lost.
-    pub(crate) fn unreplaced(&self, id: RunId) -> Option<Unreplaced> {
-        lost_runs(self.flow(id)?).next().filter(|_| !mutation::is(Mutation::UnstartedRepairReplaces))?;
-        Some(Unreplaced { groups: self.groups_of(id).map(|(id, group)| (id.step, group.clone())).collect(), late: Vec::new() })
-    }
-
-    /// Takes back a repair that has ended without a start, if it has replaced this run. An open one keeps the success for its end.
-    pub(crate) fn undo_unstarted_repair(&mut self, turn: &Turn, row: &Run) -> Option<()> {
-        let has_it = |it: &Unreplaced| it.groups.values().flat_map(|group| lost_runs(group)).any(|run| run == row.id);
+    /// Keeps a success for the flow that comes back if its open repair never starts.
+    pub(crate) fn keep_for_unreplaced(&mut self, turn: &Turn, row: &Run) -> Option<()> {
+        let is_news = |it: &Unreplaced| {
+            it.groups.values().flat_map(|group| lost_runs(group)).any(|run| run == row.id)
+                && it.late.iter().all(|(known, _)| known.id != row.id)
+        };
         let mut same_time = self.rounds.range(RunId::at(row.scheduled_at, 0)..=RunId::at(row.scheduled_at, u128::MAX));
-        let id = *same_time.find(|(_, round)| round.unreplaced.as_ref().is_some_and(has_it))?.0;
-        let Some(ended_at) = self.flow(id)?.ended_at else {
-            let late = &mut self.round_mut(id).unreplaced.as_mut()?.late;
-            if late.iter().all(|(known, _)| known.id != row.id) {
-                late.push((Arc::new(row.clone()), values_of(turn, row)));
-            }
-            return Some(());
-        };
-        self.stop_keeping(ended_at, id);
-        let repaired = Vec::from_iter(self.groups_of(id).map(|(id, group)| (*id, group.clone())));
-        let mut earlier = self.round_mut(id).unreplaced.take()?.groups;
-        for (id, repaired) in repaired {
-            self.groups.remove(&id);
-            earlier.entry(id.step).and_modify(|group| keep_numbers(Arc::make_mut(group), &repaired));
-        }
-        self.groups.extend(earlier.into_iter().map(|(step, group)| (GroupId { flow: id, step }, group)));
-        self.keep_flow(ended_at, id);
+        let id = *same_time.find(|(_, round)| round.unreplaced.as_ref().is_some_and(is_news))?.0;
+        self.round_mut(id).unreplaced.as_mut()?.late.push((Arc::new(row.clone()), values_of(turn, row)));
         Some(())
-    }
-
-    /// The successes that have waited for the end of a repair, unless that has run.
-    pub(super) fn take_waiting_successes(&mut self, flow: RunId) -> Vec<(Arc<Run>, Values)> {
-        let Some(round) = self.rounds.get_mut(&flow).filter(|round| round.unreplaced.is_some()).map(Arc::make_mut) else {
-            return Vec::new();
-        };
-        round.unreplaced.take_if(|_| round.has_run);
-        round.unreplaced.as_mut().map(|it| std::mem::take(&mut it.late)).unwrap_or_default()
     }
 }
 
-/// The runs of the repair keep their ids and attempts, and the flow keeps its end.
-fn keep_numbers(earlier: &mut Group, repaired: &Group) {
-    (earlier.resumes, earlier.ended_at) = (repaired.resumes, repaired.ended_at);
-    for (member, repaired) in earlier.members.iter_mut().zip(&repaired.members) {
-        if let Some((last, newer)) = Arc::make_mut(member).last.as_mut().zip(repaired.last) {
-            last.attempt = last.attempt.max(newer.attempt);
-        }
-    }
+/// `groups` has a flow under `None`, and its fan-outs by their steps.
+fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId) -> bool {
+    let members =
+        groups.iter().flat_map(|(step, group)| group.members.iter().zip(0..).map(|(it, number)| (step.unwrap_or(number), it.last)));
+    let mut ends = members.filter_map(|(step, last)| Some((step, last?)));
+    let Some((step, lost)) = ends.find(|(_, last)| last.run == run && last.state == RunState::Lost) else { return false };
+    let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
+    let steps = groups.get(&None).into_iter().flat_map(|flow| &flow.members);
+    let mut roll_backs = steps.filter(|it| it.after.iter().any(|edge| edge.step == step && edge.on == On::Failure));
+    roll_backs.any(|it| it.open_run().is_some() || it.last.is_some_and(has_followed))
 }
 
 fn lost_runs(group: &Group) -> impl Iterator<Item = RunId> {

@@ -64,7 +64,7 @@ impl GroupTurn<'_, '_> {
         let has_work_left =
             if ledger.level() >= OCCURRENCES { Ends(ledger).end_round(turn, at, id)? } else { flow.state() != RunState::Succeeded };
         if has_work_left {
-            let successes = ledger.flows.take_waiting_successes(id);
+            let successes = ledger.flows.undo_unstarted_repair(id).unwrap_or_default();
             ledger.flows.keep_flow(at, id);
             for (row, values) in successes {
                 turn.values.insert((row.id, 0), values);

@@ -1,13 +1,21 @@
-//! Keeps flows that did not succeed, so that they can be resumed (PROTOCOL I9).
+//! Keeps flows that did not succeed, so that they can be resumed (PROTOCOL I9). A repair that never starts leaves them as they were (K1).
 
 use std::sync::Arc;
 
-use crate::groups::{FlowState, Group};
+use crate::groups::{FlowState, Group, GroupId, Unreplaced};
 use crate::state::Ledger;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::{RunId, UnixMs, limits};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Run, RunId, UnixMs, Values, limits};
 
 impl Ledger {
+    /// Whether the last repair of a kept flow has ended without a start.
+    #[doc(hidden)]
+    pub fn has_unstarted_repair(&self, flow: RunId) -> bool {
+        let is_repaired = self.group(flow).is_some_and(|flow| flow.resumes > 0 && flow.ended_at.is_some());
+        is_repaired && self.flows.rounds.get(&flow).is_some_and(|round| !round.has_run)
+    }
+
     /// Forgets the oldest flows beyond the limits. The watermark tells their age, because only good clocks move it.
     pub(crate) fn expire_flows(&mut self) {
         while let Some((ended_at, flow)) = self.flows.kept.get_min().copied()
@@ -29,6 +37,23 @@ impl Ledger {
 }
 
 impl FlowState {
+    pub(crate) fn unreplaced(&self, flow: RunId) -> Option<Unreplaced> {
+        let groups = self.groups_of(flow).map(|(id, group)| (id.step, group.clone())).collect();
+        (!mutation::is(Mutation::UnstartedRepairReplaces)).then_some(Unreplaced { groups, late: Vec::new() })
+    }
+
+    /// Takes back a repair that has ended without a start. Returns the late successes that the earlier flow has missed.
+    pub(super) fn undo_unstarted_repair(&mut self, flow: RunId) -> Option<Vec<(Arc<Run>, Values)>> {
+        let round = Arc::make_mut(self.rounds.get_mut(&flow)?);
+        let Unreplaced { mut groups, late } = round.unreplaced.take().filter(|_| !round.has_run)?;
+        for (id, repaired) in Vec::from_iter(self.groups_of(flow).map(|(id, group)| (*id, group.clone()))) {
+            self.groups.remove(&id);
+            groups.entry(id.step).and_modify(|group| keep_numbers(Arc::make_mut(group), &repaired));
+        }
+        self.groups.extend(groups.into_iter().map(|(step, group)| (GroupId { flow, step }, group)));
+        Some(late)
+    }
+
     pub(super) fn keep_flow(&mut self, ended_at: UnixMs, flow: RunId) {
         self.kept.insert((ended_at, flow));
         self.kept_bytes += self.bytes_of(flow);
@@ -40,13 +65,8 @@ impl FlowState {
     }
 
     fn bytes_of(&self, flow: RunId) -> u64 {
-        let round = self.round(flow);
-        self.groups_of(flow)
-            .map(|(_, group)| group)
-            .chain(round.unreplaced.iter().flat_map(|it| it.groups.values()))
-            .map(|it| it.bytes())
-            .sum::<u64>()
-            + round.parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
+        self.groups_of(flow).map(|(_, group)| group.bytes()).sum::<u64>()
+            + self.round(flow).parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
     }
 
     /// The kept flow that has replaced this one as the result of its occurrence.
@@ -54,5 +74,15 @@ impl FlowState {
         let has_run = |id: RunId, flow: &Group| self.round(id).ended_in > 0 || flow.ends().any(|end| end.verdict().result.has_run());
         let started = self.at(flow.job(), flow.scheduled_at).filter(|(other, flow)| has_run(*other, flow));
         started.max_by_key(|(other, flow)| (self.round(*other).ended_in, flow.ended_at)).filter(|(newest, _)| *newest != id)
+    }
+}
+
+/// The runs of the repair keep their ids and attempts, and the flow keeps its end.
+fn keep_numbers(earlier: &mut Group, repaired: &Group) {
+    (earlier.resumes, earlier.ended_at) = (repaired.resumes, repaired.ended_at);
+    for (member, repaired) in earlier.members.iter_mut().zip(&repaired.members) {
+        if let Some((last, newer)) = Arc::make_mut(member).last.as_mut().zip(repaired.last) {
+            last.attempt = last.attempt.max(newer.attempt);
+        }
     }
 }

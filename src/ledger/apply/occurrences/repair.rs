@@ -142,7 +142,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
         (Some(ended_at), _) => {
             ledger.flows.stop_keeping(ended_at, id);
-            round.unreplaced = round.unreplaced.or_else(|| ledger.flows.unreplaced(id));
+            round.unreplaced = ledger.flows.unreplaced(id);
         }
         (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
             // After a snapshot, a group without an end would count as open.

@@ -8,7 +8,7 @@ use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
 use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
-use crate::commands::runs::member::{Flow, JobFlow, Member};
+use crate::commands::runs::member::{Flow, JobFlow, Member, warn_of_lost};
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
@@ -50,11 +50,16 @@ fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
 pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait: bool) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
     let from = from.map(|job| Found::look_up(api, job)).transpose()?;
+    let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
     note_kept_clean_ups(&before, &answer.read()?);
+    if !is_from {
+        warn_of_rolled_back_parts(&before);
+    }
+    before.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
     if wait {
         note("the flow is resumed"); // An error of the wait must not look like a refusal.
         return output::wait_for_flow(api, screen, &id, Some(&before));
@@ -73,6 +78,19 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
     if !names.is_empty() {
         note(format_args!("note: these steps have succeeded, so they don't run again after their parents: {names}"));
         note("`run resume --from JOB` repeats JOB and all steps after it. `job run JOB` runs it alone");
+    }
+}
+
+/// A resume keeps the parts that have succeeded, although a roll-back may have undone all of them.
+fn warn_of_rolled_back_parts(flow: &Flow) {
+    let has_succeeded = |state: &Option<Open<RunState>>| *state == Some(Open::Known(RunState::Succeeded));
+    for roll_back in flow.steps.iter().filter(|step| step.run.as_ref().is_some_and(|it| it.run.started_at.is_some())) {
+        let failed = roll_back.after.iter().filter(|edge| edge.on == On::Failure.name()).filter_map(|edge| flow.steps.get(edge.step));
+        for step in failed.filter(|step| !has_succeeded(&step.state) && step.parts.iter().any(|part| has_succeeded(&part.state))) {
+            let (step, roll_back) = (step.name(), roll_back.name());
+            note(format_args!("warning: the parts of {step} that have succeeded don't run again, although {roll_back} has run after them"));
+            note(format_args!("if it has undone their work, cancel the flow, and use `run repeat --from {step}`"));
+        }
     }
 }
 

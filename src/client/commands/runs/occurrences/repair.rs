@@ -8,21 +8,27 @@ use crate::commands::find_job::Found;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::find::{Meant, Which, meant};
 use crate::commands::runs::flows::output;
-use crate::commands::runs::member::Flow;
+use crate::commands::runs::member::{Flow, warn_of_lost};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
-use chrono_flow_model::{Cause, OccurrenceResult, RunId};
+use chrono_flow_model::{Cause, OccurrenceResult, Reason, RunId};
 
 /// The newest time of the schedule is sought among this many occurrences.
 const COMPARED_MAX: u32 = 100;
 
 pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
-    repair(api, screen, &look_up(api, screen, typed)?, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
+    let id = look_up(api, screen, typed)?;
+    if let Some(flow) = waiting::read::<Flow>(api, &format!("/runs/{id}/flow")) {
+        flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
+    } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
+        warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
+    }
+    repair(api, screen, &id, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
 }
 
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
