@@ -114,7 +114,12 @@ impl Flow {
             step.whole.reopen();
             step.spread = None;
             if is_asked {
-                (step.whole, step.parts) = Default::default();
+                // A worker on which a part has failed keeps its part, and so do the others.
+                let is_owed = |part: &Member| part.worker.is_some() && part.tried.is_some() && !part.has_succeeded();
+                let anew =
+                    |part: &Member| if is_owed(part) { part.clone() } else { Member { worker: part.worker.clone(), ..Member::default() } };
+                let parts = if step.parts.iter().any(is_owed) { step.parts.iter().map(anew).collect() } else { Vec::new() };
+                (step.whole, step.parts) = (Member::default(), parts);
             }
         }
         (self.resumes, self.is_cancelled) = (self.resumes + 1, false);

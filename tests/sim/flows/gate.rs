@@ -84,7 +84,12 @@ impl Gate {
                 for (job, spec) in jobs.specs.iter().filter(|(_, spec)| spec.locks.contains(name) && selects(spec, worker)) {
                     let fits = |id| before.membership(id).and_then(|place| place.worker.as_ref()).is_none_or(|own| own == worker);
                     let mut earlier = before.open_runs_of(*job).filter(|it| it.assigned.is_none() && rank(it) < rank(run) && fits(it.id));
-                    check_eq!(NobodyPassedOver, earlier.find(|it| waits_only_for_locks(it, spec)), None, "`{name}` goes to {run:?}");
+                    check_eq!(
+                        NobodyPassedOver,
+                        earlier.find(|it| waits_only_for_locks(it, spec)),
+                        None,
+                        "`{name}` goes to {run:?}, and not to {spec:?}"
+                    );
                 }
             }
         }

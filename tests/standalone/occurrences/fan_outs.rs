@@ -1,7 +1,5 @@
 //! A fan-out is done only if all its parts are.
 
-use std::process::{Child, Stdio};
-
 use serde_json::{Value, json};
 
 use super::site::{NEVER, Site, assert_has, past_days};
@@ -48,24 +46,13 @@ fn a_run_without_its_hung_shard_is_no_success_for_anybody() {
     assert_eq!(site.backfills_for("sum", due), ["failed", "all"]);
 }
 
-struct Worker(Child);
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and(self.0.wait());
-    }
-}
-
 #[test]
 fn a_drain_excuses_a_part_before_its_turn_but_not_after_its_failure() {
     let site = Site::new(
         "{name: dump, fan_out: {each_worker: true}, notify: {to: [ops]}}
          {name: pack, after: [dump]}",
     );
-    let mut command = site.client().command("export PATH", "--role worker --data-dir worker");
-    command.env("CHRONO_FLOW_INVITATION", site.client().ok("worker invite w1").trim()).stderr(Stdio::null());
-    let _worker = Worker(command.spawn().unwrap());
-    eventually("the worker is ready", || site.list("/workers").into_iter().find(|it| it["id"] == "w1" && it["state"] == "ready"));
+    let _worker = site.start_worker();
     site.set("dump.1", "fail");
     let due = site.run_to("dump", "failed");
     site.admin.send("POST /workers/w1/drain", Value::Null, 204);

@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
+use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
@@ -29,6 +30,14 @@ test -e $name.values && cat $name.values > "$CHRONO_FLOW_VALUES"
 eval "note=\"${NOTE-$WHO}\""
 echo "$CHRONO_FLOW_SCHEDULED_AT $note" >> $name.done
 "#;
+
+pub struct Worker(pub Child);
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and(self.0.wait());
+    }
+}
 
 pub struct Site {
     pub server: Server,
@@ -70,6 +79,15 @@ impl Site {
                 self.admin.send(&format!("PUT /{kind}s/{}", text(name)), json!({}), 201);
             }
         }
+    }
+
+    /// Starts the worker `w1`.
+    pub fn start_worker(&self) -> Worker {
+        let mut command = self.client().command("export PATH", "--role worker --data-dir worker");
+        command.env("CHRONO_FLOW_INVITATION", self.client().ok("worker invite w1").trim()).stderr(Stdio::null());
+        let worker = Worker(command.spawn().unwrap());
+        eventually("the worker is ready", || self.list("/workers").into_iter().find(|it| it["id"] == "w1" && it["state"] == "ready"));
+        worker
     }
 
     pub fn start_again(&mut self) {

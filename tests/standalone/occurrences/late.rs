@@ -1,0 +1,73 @@
+//! A worker is given up, and then brings the successes of its runs.
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::site::{NEVER, Site, assert_has};
+use crate::server::eventually;
+
+fn warnings(site: &Site, line: &str) -> String {
+    let output = site.client().command("", line).output().unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_late_success_is_not_repeated_unless_it_was_rolled_back() {
+    let mut site = Site::new(
+        "{name: a/pay, notify: {to: [ops]}}
+         {name: a/mail, after: [a/pay], parameters: {WHO: nobody}}
+         {name: b/load, notify: {to: [team]}}
+         {name: b/undo, after: [{job: b/load, on: failure}]}
+         {name: b/publish, after: [b/load]}
+         {name: c/sum, fan_out: {shards: 2}}
+         {name: c/undo, after: [{job: c/sum, on: failure}]}
+         {name: report, needs: [{job: b/load, within_s: 3600}]}",
+    );
+    let worker = site.start_worker();
+    for job in ["a/mail", "b/undo", "c/undo"] {
+        site.patch(job, json!({"worker_selector": {"worker": "standalone"}}));
+    }
+    site.set_values("a/pay", "WHO=ann");
+    let work = [("a/pay", "a/pay"), ("b/load", "b/load"), ("c/sum", "c/sum.1")];
+    let [pay, load, sum] = work.map(|(job, command)| {
+        site.patch(job, json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1, "start_deadline_s": 600}));
+        site.set(command, "hold");
+        let due = site.run(job);
+        site.wait_starts(command, 1);
+        due
+    });
+    let first_part = || site.list(&format!("{}/runs?state=succeeded", site.path("c/sum"))).pop();
+    eventually("the first part has succeeded", first_part);
+    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    work.into_iter().for_each(|(_, command)| site.clear(command, "hold"));
+    site.ends("a/pay", pay, "failed lost");
+    site.ends("b/load", load, "failed lost");
+    site.ends("c/sum", sum, "failed");
+    site.hears("ops", &["a/pay failure"]);
+
+    assert_has(warnings(&site, "run resume a/pay"), "a/pay was given up, but may have succeeded or still be running on w1");
+    assert_has(warnings(&site, "run resume c/sum"), "the parts of c/sum that have succeeded don't run again, although c/undo has run");
+    kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
+    site.ends("a/pay", pay, "done");
+    site.hears("ops", &["a/pay recovery"]);
+    assert_eq!((site.started("a/pay"), site.notes("a/mail")), (vec![pay], vec!["ann".to_owned()]));
+    site.ends("c/sum", sum, "done");
+    assert_eq!([site.started("c/sum.0").len(), site.started("c/sum.1").len()], [1, 2]);
+
+    site.ends("b/load", load, "failed rolled_back");
+    site.hears("team", &["b/load failure"]);
+    site.has_metric("b/load", "failures", 1);
+    assert_eq!(site.started("b/publish"), NEVER);
+
+    // A new ledger reads the last success from the history.
+    drop(worker);
+    site.lose_ledger();
+    site.run("report");
+    site.waits_for("report", "none is known");
+    site.patch("b/load", json!({"worker_selector": {"worker": "standalone"}}));
+    site.repeat("b/load", load);
+    site.ends("b/publish", load, "done");
+    site.wait_starts("report", 1);
+    assert_eq!(site.done("b/load"), [load; 2]);
+}
