@@ -230,7 +230,8 @@ impl<'a> Checks<'a> {
         self.demand(is_true, NotDoneIsTold, work, "it has an excuse that nobody gave");
         // A repair that never started replaces nothing, so only its root reports it.
         let is_of_unstarted_repair = shown.is_repaired && job != truth.root(job) && truth.tries(truth.root(job), due).is_empty();
-        let since = truth.tries(job, due).first().map_or(due - AHEAD_MS, |first| first.started);
+        // A command for the last time of a range is that of a later backfill.
+        let since = truth.tries(job, due).first().filter(|_| !shown.is_range).map_or(due - AHEAD_MS, |first| first.started);
         // A backfill reports only at its end.
         let ended = truth.flow(job).filter_map(|step| truth.story.ends.get(&(step, due))).max().filter(|_| !shown.is_repaired);
         let until = ended.copied().unwrap_or(Ms::MAX);
