@@ -121,10 +121,10 @@ impl EngineState {
     /// See `Repair::overtaken`.
     async fn overtaken(&self, root: JobId, due: UnixMs) -> Result<Vec<JobId>, EngineError> {
         let mut reader = Reader::strict(self);
-        if reader.newest_done(root, Some(due)).await?.is_some() {
-            return Ok(vec![root]);
+        let mut steps = Vec::from_iter(reader.newest_done(root, Some(due)).await?.map(|_| root));
+        if !steps.is_empty() && !reader.ledger.is_step(root) {
+            return Ok(steps);
         }
-        let mut steps = Vec::new();
         for step in reader.ledger.later_steps(root).into_iter().take(ASKED_STEPS_MAX) {
             steps.extend(reader.newest_done(step, Some(due)).await?.map(|_| step));
         }

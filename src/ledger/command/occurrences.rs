@@ -84,7 +84,7 @@ pub struct Repair {
     pub past: Option<PastFlow>,
     /// The index of the ledger that the request was checked with. None if it depends on no check.
     pub checked_at: Option<u64>,
-    /// The steps that have a later occurrence in the history that is done. The root stands for all.
+    /// The steps that have a later occurrence in the history that is done. A root stands for all, unless it is a step itself.
     pub overtaken: Vec<JobId>,
 }
 

@@ -131,7 +131,8 @@ impl<'a> Checks<'a> {
             earlier.sort_by_key(|it| -it.moved_from.unwrap_or(it.due));
             let later = Vec::from_iter(earlier.extract_if(.., |it| it.moved_from.unwrap_or(it.due) > time));
             // A calendar can merge a fire into the next run, or into an earlier one, whose command is told so.
-            if let Some(merged) = earlier.first().filter(|it| it.cause == "superseded").map(|it| it.due) {
+            let mut newest = earlier.first().into_iter().chain(later.last().filter(|it| it.is_range));
+            if let Some(merged) = newest.find(|it| it.cause == "superseded").map(|it| it.due) {
                 let next = later.into_iter().rfind(|it| it.cause != "superseded");
                 let told = earlier.iter().copied().filter(|it| truth.tries(needed, it.due).iter().any(|it| it.moved_from >= Some(merged)));
                 let done = told.chain(next).find(|it| truth.is_done(needed, it.due, Proof::By(command.started)));

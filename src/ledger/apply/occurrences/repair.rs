@@ -131,12 +131,14 @@ fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result
 }
 
 fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair) {
-    let Repair { at, request, flow: id, action, past, overtaken, .. } = repair;
+    let Repair { at, request, flow: id, action, past, mut overtaken, .. } = repair;
     // Without the history: a live flow has failed, and only a later success or a deletion can have ended that trouble.
     let was_live = ledger.flows.round(id).ended_in > 0 && ledger.backfill_of(id).is_none();
     let has_failed = was_live && Verdict::of_flow(&ledger.flows.verdicts(id, &flow)).result == OccurrenceResult::Failed;
     let has_recovered = has_failed && ledger.has_job(flow.job()) && ledger.health().of(flow.job()).is_none();
-    let is_overtaken = overtaken.contains(&flow.job()) || has_recovered;
+    overtaken.extend(has_recovered.then(|| flow.job()));
+    // The success of a step does not stand for the steps after it.
+    let is_overtaken = overtaken.contains(&flow.job()) && !ledger.is_step(flow.job());
     let mut round =
         Round { has_run: false, is_overtaken, overtaken_steps: overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {

@@ -195,7 +195,8 @@ impl Ledger {
         let mut runs = self.open_of_job.range((job, RunId(Uuid::nil()))..=(job, RunId(Uuid::max()))).map(|((_, run), ())| *run);
         let stands_by = |id: &RunId| self.backfill_of(*id).is_some() && self.open.get(id).is_some_and(|run| self.stands_by(run));
         let run = runs.find(|run| !stands_by(run)).map(RunId::instant);
-        let flow = if self.flows.open.is_empty() { None } else { self.flows_of(root).next() };
-        run.into_iter().chain(flow.map(|(_, flow)| flow.scheduled_at)).min()
+        // A manual flow can begin in the middle, beside those of the real root.
+        let roots = (!self.flows.open.is_empty()).then(|| [root, self.root_of(job)]).into_iter().flatten();
+        run.into_iter().chain(roots.filter_map(|root| Some(self.flows_of(root).next()?.1.scheduled_at))).min()
     }
 }
