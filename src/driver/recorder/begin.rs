@@ -113,7 +113,8 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
         }
     }
     let usual = begin(engine, claim).await?;
-    if claim.newest_job > 0 {
+    // A restored database stays as its backup has it.
+    if claim.newest_job > 0 && stored.mark.is_none() {
         inner.volatile.database.note(inner.store.reserve_jobs(JobId(usual.next_job - 1)).await)?;
     }
     // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
