@@ -102,13 +102,13 @@ caught! {
     c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with StallsAConnection;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
-    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (29 to 60) with WorkerSleepsAtItsBeat;
+    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (86 to 117) with WorkerSleepsAtItsBeat;
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
     c8_obeys_old_connection ObeysOldConnection by RunStartsOnce | ProofIsTrue within 8 with StallsAConnection;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
-    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (14 to 29) with IsolatesWorker;
+    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (30 to 45) with IsolatesWorker;
     d3_gives_up_kept_run GivesUpKeptRun by KeptRunAwaited within 12 with KeepsRuns;
     e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;
     e1_forgets_lost_records ForgetsLostRecords by ProofIsTrue within 16 with RebootsTwice;
