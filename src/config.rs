@@ -153,6 +153,8 @@ pub struct WorkerConfig {
     /// The address of this worker for such controllers.
     pub rpc_advertise: String,
     pub rpc: RpcConfig,
+    /// The URL of the proxy through which the worker reaches the controllers.
+    pub rpc_proxy: Option<String>,
     /// None if the worker was invited, or if it uses plain text on loopback.
     pub cluster_secret: SecretConfig,
     pub invitation: SecretConfig,
@@ -233,6 +235,10 @@ fn validate_engine(engine: &EngineConfig) -> Checked {
     within("max-clock-skew-ms", engine.settings.skew_ms_max.into(), 10, 60_000, " ms")?;
     within("history-days", engine.history_days.into(), 1, 36_500, " days")?;
     within("history-runs", engine.history_runs.into(), 1, i64::MAX.into(), "")?;
+    within("history-occurrences", engine.history.occurrences_kept.into(), 0, 1_000, "")?;
+    if let Some(bytes) = engine.history.bytes_max {
+        within("history-bytes", bytes.into(), 1 << 20, i64::MAX.into(), " bytes")?;
+    }
     within("max-jobs-mib", (engine.settings.jobs_bytes_max >> 20).into(), 1, 65_536, " MiB")?;
     within("max-unrecorded", engine.settings.unrecorded_max.into(), 1_000, 100_000_000, "")
 }
@@ -355,7 +361,13 @@ mod tests {
             jobs_bytes_max: 512 << 20,
             fates_max: FATES_PER_ENTRY_MAX,
         };
-        EngineConfig { settings, history_days: 30, history_runs: 10_000_000, notify: notify::Settings::default() }
+        EngineConfig {
+            settings,
+            history_days: 30,
+            history_runs: 10_000_000,
+            history: Default::default(),
+            notify: notify::Settings::default(),
+        }
     }
 
     fn execution() -> Execution {
@@ -404,6 +416,7 @@ mod tests {
 
     fn worker() -> WorkerConfig {
         WorkerConfig {
+            rpc_proxy: None,
             name: "worker-1".into(),
             controllers: vec!["controller-1:12000".into()],
             rpc_listen: "0.0.0.0:50051".into(),

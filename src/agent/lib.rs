@@ -184,6 +184,7 @@ impl Agent {
             clock: Box::new(driver::timer::now),
             grant_wish,
             has_left: false.into(),
+            findings: Default::default(),
         });
         cluster::tasks::start(shared.clone(), report_queue, move |task| {
             drop(tokio::spawn(for_tasks.clone().run_until_cancelled_owned(task)))

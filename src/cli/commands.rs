@@ -45,6 +45,8 @@ pub enum CliCommand {
     #[command(flatten)]
     Ca(CaCommand),
     #[command(flatten)]
+    Recover(RecoverCommand),
+    #[command(flatten)]
     Supervisor(SupervisorCommand),
 }
 
@@ -91,6 +93,21 @@ pub enum CaCommand {
 pub struct MigrateCli {
     #[command(subcommand)]
     pub command: MigrateCommand,
+}
+
+/// The command for a stopped controller. It takes the flags and the environment of that controller.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, max_term_width = 120)]
+pub struct RecoverCli {
+    #[command(subcommand)]
+    pub command: RecoverCommand,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum RecoverCommand {
+    /// If more than half of the controllers are lost for good: write what this stopped controller knows into the database, so that a new
+    /// cluster can begin from it. Use the flags or the environment of that controller.
+    Recover(Box<Flags>),
 }
 
 /// Commands that check the local server. They take the flags and the environment of that server.

@@ -128,6 +128,11 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_INVITATION_FILE", value_name = "FILE", help_heading = "Cluster")]
     pub(super) invitation_file: Option<PathBuf>,
 
+    /// Worker: connect to the controllers through this proxy: http://HOST:PORT, also with https://, socks5:// or socks5h://. Put a URL with
+    /// USER:PASSWORD@ into the variable, because all users of the machine can read flags.
+    #[arg(long, env = "CHRONO_FLOW_RPC_PROXY", value_name = "URL", hide_env_values = true, help_heading = "Cluster")]
+    pub(super) rpc_proxy: Option<String>,
+
     /// Has no effect. Nodes with a cluster secret always use TLS.
     #[arg(long, env = "CHRONO_FLOW_RPC_PLAIN", value_name = "BOOL", value_parser = values::boolean, help_heading = "Cluster")]
     pub(super) rpc_plain: Option<bool>,
@@ -217,13 +222,21 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_KEEP_RUNS_S", value_name = "S", value_parser = values::seconds)]
     pub(super) keep_runs_s: Option<u64>,
 
-    /// How many days the history keeps. [default: 30]
+    /// How many days the history keeps. If you set it, it also limits --history-occurrences. [default: 30]
     #[arg(long, env = "CHRONO_FLOW_HISTORY_DAYS", value_name = "DAYS", value_parser = values::days)]
     pub(super) history_days: Option<u32>,
 
     /// How many runs the history keeps. [default: 10000000]
     #[arg(long, env = "CHRONO_FLOW_HISTORY_RUNS", value_name = "N")]
     pub(super) history_runs: Option<u64>,
+
+    /// How many occurrences each job keeps beyond the other limits of the history. [default: 10]
+    #[arg(long, env = "CHRONO_FLOW_HISTORY_OCCURRENCES", value_name = "N")]
+    pub(super) history_occurrences: Option<u32>,
+
+    /// The size limit of the history, such as 20GiB. The oldest output is deleted first, and then the oldest runs. [default: none]
+    #[arg(long, env = "CHRONO_FLOW_HISTORY_BYTES", value_name = "SIZE", value_parser = values::bytes)]
+    pub(super) history_bytes: Option<u64>,
 
     /// How many ended runs may wait for the database. At this limit, nothing new starts until the database is back. [default: 1000000]
     #[arg(long, env = "CHRONO_FLOW_MAX_UNRECORDED", value_name = "N")]

@@ -14,6 +14,6 @@ mod restore;
 mod settings;
 
 pub use commands::{CaCli, CaCommand, Cli, CliCommand, Healthcheck, HealthcheckCli, HealthcheckCommand, MigrateCli, MigrateCommand};
-pub(crate) use commands::{SupervisorCli, SupervisorCommand};
+pub(crate) use commands::{RecoverCli, RecoverCommand, SupervisorCli, SupervisorCommand};
 pub use flags::{DatabaseFlags, Flags};
 pub(crate) use mistakes::mistake;

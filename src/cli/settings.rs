@@ -125,6 +125,7 @@ impl Flags {
             rpc_advertise: self.rpc_advertise.clone().unwrap_or_else(|| rpc_listen.clone()),
             rpc_listen,
             rpc: self.rpc()?,
+            rpc_proxy: self.rpc_proxy.clone().filter(|url| !url.is_empty()),
             cluster_secret: secret("cluster-secret-file", &self.cluster_secret_file, CLUSTER_SECRET_VARIABLE, secrets.cluster_secret)?,
             invitation: secret("invitation-file", &self.invitation_file, INVITATION_VARIABLE, secrets.invitation)?,
             execution: self.execution(),
@@ -193,6 +194,11 @@ impl Flags {
             },
             history_days: self.history_days.unwrap_or(limits::HISTORY_DAYS_DEFAULT),
             history_runs: self.history_runs.unwrap_or(limits::HISTORY_RUNS_DEFAULT),
+            history: chrono_flow_driver::HistoryLimits {
+                occurrences_kept: self.history_occurrences.unwrap_or(limits::HISTORY_OCCURRENCES_DEFAULT),
+                are_days_strict: self.history_days.is_some(),
+                bytes_max: self.history_bytes,
+            },
             notify: notify::Settings {
                 allows_private: self.private_targets.unwrap_or_default(),
                 secrets_dir: self.secrets_dir.clone(),
@@ -241,7 +247,7 @@ impl Flags {
         ]
     }
 
-    fn of_engine(&self) -> [(&'static str, bool); 25] {
+    fn of_engine(&self) -> [(&'static str, bool); 27] {
         [
             ("http-listen", self.http_listen.is_some()),
             ("http-cert-file", self.http_cert_file.is_some()),
@@ -263,6 +269,8 @@ impl Flags {
             ("max-clock-skew-ms", self.max_clock_skew_ms.is_some()),
             ("history-days", self.history_days.is_some()),
             ("history-runs", self.history_runs.is_some()),
+            ("history-occurrences", self.history_occurrences.is_some()),
+            ("history-bytes", self.history_bytes.is_some()),
             ("max-unrecorded", self.max_unrecorded.is_some()),
             ("max-jobs-mib", self.max_jobs_mib.is_some()),
             ("public-url", self.public_url.is_some()),
@@ -271,8 +279,12 @@ impl Flags {
         ]
     }
 
-    fn of_worker_alone(&self) -> [(&'static str, bool); 2] {
-        [("controllers", self.controllers.is_some()), ("invitation-file", self.invitation_file.is_some())]
+    fn of_worker_alone(&self) -> [(&'static str, bool); 3] {
+        [
+            ("controllers", self.controllers.is_some()),
+            ("invitation-file", self.invitation_file.is_some()),
+            ("rpc-proxy", self.rpc_proxy.is_some()),
+        ]
     }
 
     fn of_execution(&self) -> [(&'static str, bool); 8] {

@@ -28,12 +28,13 @@ mod turns;
 mod volatile;
 
 pub use orders::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
+pub use recorder::rescue::rescue;
 pub use run_loop::{Parts, Surroundings, assemble, start};
 pub use state::machine::{Machine, SharedLedger, Update};
 pub use state::members::IN_PROCESS;
 pub use state::outputs::Spools;
 pub use state::peers::{NobodyElse, Peers};
 pub use state::queue::Request;
-pub use state::shared::{EngineConfig, EngineHandle};
+pub use state::shared::{EngineConfig, EngineHandle, HistoryLimits};
 pub use turns::{Todo, Turns};
 pub use volatile::clocks::reading;

@@ -1,6 +1,7 @@
 //! The main loop: waits for the next event, passes it to `Turns`, and does what that returns.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use foldhash::HashMap;
@@ -14,6 +15,7 @@ use crate::occurrences::{needs, recall};
 use chrono_flow_consensus::{Applied, Handle, ProposeError};
 use chrono_flow_ledger::{Lane, Reply};
 use chrono_flow_model::SessionId;
+use chrono_flow_model::testing::failpoint;
 use chrono_flow_platform::os::clock::Clock;
 use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -24,7 +26,7 @@ use super::backfills::release;
 use super::monitor::{late_runs, notifications, pulse, trouble_alerts, troubles};
 use super::orders::delivery::LinkEvent;
 use super::orders::link::{LinkConfig, WorkerLink};
-use super::recorder::{balance, begin, coverage, history, settings, successes, tasks};
+use super::recorder::{balance, begin, coverage, history, retention, settings, successes, tasks};
 use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
@@ -103,7 +105,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         Box::pin(needs::run(inner.clone(), shutdown.clone())),
         Box::pin(recall::run(inner.clone(), shutdown.clone())),
         Box::pin(release::run(inner.clone(), shutdown.clone())),
-        Box::pin(tasks::cut_history(inner, config, shutdown)),
+        Box::pin(retention::run(inner, config, shutdown)),
     ];
     Parts { handle, turns, inbox, background }
 }
@@ -202,6 +204,8 @@ impl EngineLoop {
             while let Ok(event) = from_links.try_recv() {
                 self.turns.link_event(event);
             }
+            failpoint::stall();
+            self.volatile.turns.fetch_add(1, Ordering::Relaxed);
             let todo = self.turns.turn(reading(&self.clock));
             self.act(todo);
         }

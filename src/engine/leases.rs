@@ -20,6 +20,7 @@ use chrono_flow_model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEAS
 use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Outcome, Reason, RunState, SessionId, UnixMs};
 
 use super::clock::Reading;
@@ -40,8 +41,10 @@ const DRIFT_MS: i64 = 300;
 const SKEWS: i64 = 3;
 /// How long a guardian may need to kill a run after the lease and the grace.
 const KILL_MS_MAX: i64 = 2_000;
-/// How long a closed session is shown if no run refers to it.
+/// How long a closed session is kept if no run refers to it, and if its worker is not permanent.
 const ENDED_KEPT_MS: i64 = 24 * 3600 * 1000;
+/// A new leader keeps all sessions for this long. The cluster may have been off, so their workers could not return.
+const RETURN_MS: i64 = 3_600_000;
 /// How often to check for silent workers.
 const LOOK_EVERY_MS: i64 = 250;
 /// Maximum number of lost runs to close in one entry.
@@ -65,6 +68,11 @@ pub fn lease_ms() -> i64 {
     *LEASE_MS
 }
 
+fn return_ms() -> i64 {
+    static MS: LazyLock<i64> = LazyLock::new(|| testing::variable("CHRONO_FLOW_RETURN_MS").unwrap_or(RETURN_MS));
+    *MS
+}
+
 /// The number of heartbeats in a row that a worker need not send to a follower (PROTOCOL C3).
 pub fn spared_beats(ledger: &Ledger) -> u32 {
     static FORCED: LazyLock<Option<usize>> = LazyLock::new(|| testing::variable("CHRONO_FLOW_SPARED_BEATS"));
@@ -75,6 +83,17 @@ pub fn spared_beats(ledger: &Ledger) -> u32 {
 /// The start time after which a run has surely not started at `at`, whichever clock the worker used (PROTOCOL C6, D1).
 pub fn unstarted_after(at: UnixMs, skew_ms_max: i64) -> UnixMs {
     at + SKEWS * skew_ms_max
+}
+
+/// Takes the runs out of a plan whose worker returns with them in `before`, the earlier commands of the same entry (PROTOCOL D2).
+pub fn spare_returned(plan: &mut [Command], before: &[Command]) {
+    for command in plan {
+        let Command::Close { runs, .. } = command else { continue };
+        for command in before {
+            let Command::OpenSession { held, .. } = command else { continue };
+            runs.retain(|closing| !held.contains(&(closing.run, closing.epoch)));
+        }
+    }
 }
 
 #[derive(Default, Debug)]
@@ -176,7 +195,9 @@ impl Leases {
         let mut commands = self.end_sessions(ledger, now, skew_ms_max);
         let (idle, holding): (Vec<_>, Vec<_>) = ledger.ended_sessions().partition(|session| staging.outstanding(session.id) == 0);
         let is_old = |session: &&Arc<Session>| session.ended_at.is_some_and(|ended_at| now.wall.since(ended_at) >= ENDED_KEPT_MS);
-        let sessions: Vec<SessionId> = idle.into_iter().filter(is_old).map(|session| session.id).collect();
+        let had_time = now.boot_ms - self.leads_since_boot_ms >= return_ms();
+        let may_expire = |session: &&Arc<Session>| had_time && ledger.stay_of(&session.worker) != Stay::Permanent;
+        let sessions: Vec<SessionId> = idle.into_iter().filter(is_old).filter(may_expire).map(|session| session.id).collect();
         if !sessions.is_empty() {
             commands.push(Command::ForgetSessions { sessions });
         }

@@ -3,6 +3,7 @@
 //! - `core` plans one turn, with `timers` (the next fires), `policy` (their fates), `placement` (the worker of a run) and `staging` (the
 //!   orders for it). `gate` admits runs that wait for locks or other jobs.
 //! - `leases`: what a silent worker can still do. `clock`: whether the wall clock is good. `steady`: a time that is safe for deleting.
+//! - `absence`: which absent workers are missed. `zone_rules`: the fires that new time zone data would double or lose.
 //! - `notify_queue`: the messages to send next. `query`: answers about the ledger.
 //! - `api` is the interface for the HTTP server. `released` has it as the one trait `Engine`, for other programs.
 //!
@@ -10,6 +11,7 @@
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
+pub mod absence;
 pub mod api;
 pub mod clock;
 pub mod core;
@@ -23,3 +25,4 @@ pub mod released;
 pub mod staging;
 pub mod steady;
 pub mod timers;
+pub mod zone_rules;

@@ -60,9 +60,15 @@ pub async fn by_token(context: &Context, text: &str, address: IpAddr) -> Result<
     let Some(parts) = token::read(text) else {
         return Err(refused("this is not a valid token. Check that you have copied all of it"));
     };
-    let valid = valid_token(context, parts.id).await?.filter(|known| known.has_secret(parts.secret));
     let unknown = || refused("this token has expired, was revoked, or belongs to another cluster");
-    let own = valid.ok_or_else(unknown)?;
+    let own = context.engine.token(parts.id).await?.filter(|known| known.has_secret(parts.secret)).ok_or_else(unknown)?;
+    context.engine.note_token_use(parts.id, &own);
+    if own.expires_at <= context.now_to_show() {
+        if !own.is_session() {
+            context.refusals.tell(format_args!("the token `{}` from {address} has expired at {}", own.name, own.expires_at));
+        }
+        return Err(unknown());
+    }
     let rights = match &own.session_of {
         Some(id) => valid_token(context, id).await?.ok_or_else(unknown)?.grants,
         None => own.grants,

@@ -75,6 +75,7 @@ impl Command {
                 | NotificationUpdate::GivenUp { .. }
                 | NotificationUpdate::Failing { .. },
             ) => 3,
+            Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => chrono_flow_model::level::STAYS,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {

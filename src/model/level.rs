@@ -10,7 +10,7 @@ use crate::testing;
 /// `Command::ForgiveClock`, the parameters of ended runs, the folders of targets, secrets in HTTP requests, the messages for monitors
 /// and about hung runs, `Command::ImportSettings`, `Command::Resume`, and the labels that admins give to workers. Level 5 added flows.
 /// Level 6 added calendars, several expressions in a schedule, skips, backfills and the last success. Level 7 added the health of jobs,
-/// repairs, reminders, and `needs` without `within_s`.
+/// repairs, reminders, `needs` without `within_s`, the stay of workers, and grouped messages about the cluster.
 const LEVEL_MAX: u32 = 7;
 
 /// The level of flows, fan-outs and locks, for controllers and workers.
@@ -18,6 +18,8 @@ pub const FLOWS: u32 = 5;
 pub const CALENDARS: u32 = 6;
 /// The level from which the ledger judges occurrences, and a worker gives each command its date.
 pub const OCCURRENCES: u32 = 7;
+/// The level from which invitations say how long their workers stay, and the ledger groups its messages about the cluster.
+pub const STAYS: u32 = 7;
 /// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
 pub const LARGE_CLUSTERS: u32 = 6;
 

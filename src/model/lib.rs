@@ -6,11 +6,12 @@
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
-//! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure.
+//! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure. `budget`: limits the work for a reader.
 //! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
+pub mod budget;
 pub(crate) mod calendars;
 pub mod env_value;
 pub mod fates;

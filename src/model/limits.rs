@@ -165,4 +165,5 @@ pub const UNRECORDED_MAX_DEFAULT: u64 = 1_000_000;
 pub const JOBS_BYTES_MAX_DEFAULT: u64 = 512 << 20;
 /// How long the history is kept, and how many runs it has.
 pub const HISTORY_DAYS_DEFAULT: u32 = 30;
+pub const HISTORY_OCCURRENCES_DEFAULT: u32 = 10;
 pub const HISTORY_RUNS_DEFAULT: u64 = 10_000_000;

@@ -6,8 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::text::shell::operand;
-use super::{ClusterId, NotInvited, UnixMs, WorkerId};
+use super::{ClusterId, NotInvited, SessionId, UnixMs, WorkerId};
 
+pub use crate::rights::invitation::Stay;
 pub use crate::version::NodeVersion;
 
 /// The name of the worker inside a server without `--role`.
@@ -32,6 +33,15 @@ pub enum WorkerState {
     Blocked,
     /// The controllers don't let it in. `refusal` has the reason.
     Refused,
+}
+
+/// The ledger's note of a worker that is away. A format.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Absence {
+    /// This session has ended, although its worker had not announced a stop.
+    Vanished(SessionId),
+    /// Its session was dropped after a day.
+    GivenUp { at: UnixMs, labels: BTreeMap<String, String> },
 }
 
 /// A worker as users read it.
@@ -69,6 +79,9 @@ pub struct WorkerInfo {
     /// Whether the worker has joined by an invitation that is not revoked.
     #[serde(default)]
     pub invited: bool,
+    /// What the absence of the worker means.
+    #[serde(default)]
+    pub stay: Stay,
     /// Why a controller has refused a worker with this name in the last five minutes. Another worker with the name may be ready.
     #[serde(default)]
     pub refusal: Option<WorkerRefusal>,
@@ -93,6 +106,7 @@ impl WorkerInfo {
             version: None,
             git_commit: None,
             invited: false,
+            stay: Stay::default(),
             refusal: None,
         }
     }
@@ -157,6 +171,8 @@ pub struct WorkerRefusal {
 pub enum RefusalCause {
     Invitation(NotInvited),
     NoInvitation,
+    /// Another machine has joined under its name.
+    Replaced,
     /// A label outside its invitation, as `name=value`.
     Label(String),
     ForeignRuns,
@@ -177,6 +193,7 @@ impl RefusalCause {
             Self::Invitation(NotInvited::OtherName) => "shows an invitation for another name".into(),
             Self::NameInUse | Self::Invitation(NotInvited::NameInUse) => "has the name of a worker that is still connected".into(),
             Self::NoInvitation => "has no valid invitation".into(),
+            Self::Replaced => "has no valid invitation, because another machine has joined under its name".into(),
             Self::Label(label) => format!("may not have the label {label:.LABEL_CHARS_MAX$}, because its invitation does not contain it"),
             Self::ForeignRuns => "has runs of jobs that it may not run".into(),
             Self::DataDirOf(other) => format!("uses the data directory of worker {other}"),
@@ -194,6 +211,7 @@ impl RefusalCause {
                 "Give one of them another --node-id. If the first one is gone, its session ends within 20 s.".into()
             }
             Self::Invitation(_) | Self::NoInvitation => invite("Stop it, or start it with a new invitation"),
+            Self::Replaced => "Stop it, or give it another --node-id and an empty --data-dir.".into(),
             Self::Label(_) => invite("Remove this --label, or invite it again with all its labels"),
             Self::ForeignRuns => invite("Invite it again for the folders of these jobs"),
             Self::DataDirOf(_) => "Give it another --data-dir.".into(),

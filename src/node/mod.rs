@@ -6,12 +6,13 @@
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
 //! - `supervisor`: the main process of the systemd units, which restarts a server. `reload`: gives it new settings.
-//! - `healthcheck`: the command that asks a running node for its health.
+//! - `healthcheck`: the command that asks a running node for its health. `recover`: the one for a cluster without a majority.
 
 pub mod controller;
 mod greeting;
 pub mod healthcheck;
 mod own_secret;
+pub(crate) mod recover;
 pub(crate) mod reload;
 pub mod self_check;
 pub mod setup;

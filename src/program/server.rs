@@ -7,7 +7,7 @@ use clap::Parser;
 
 use crate::cli;
 use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
-use crate::node::{controller, healthcheck, reload, setup, standalone, supervisor, worker};
+use crate::node::{controller, healthcheck, recover, reload, setup, standalone, supervisor, worker};
 pub use crate::restore::command::run as restore;
 use chrono_flow_agent::{guardian, http_request};
 use chrono_flow_model::text::visible;
@@ -54,6 +54,10 @@ pub fn run() -> ExitCode {
         let cli::HealthcheckCommand::Healthcheck(check) = cli::HealthcheckCli::parse().command;
         let is_ready = check.ready;
         return tell(check.flags.config(secrets).map_err(anyhow::Error::msg).and_then(|config| healthcheck::check(&config, is_ready)));
+    }
+    if is_first("recover") {
+        let cli::RecoverCommand::Recover(flags) = cli::RecoverCli::parse().command;
+        return tell(flags.config(secrets).map_err(anyhow::Error::msg).and_then(recover::run));
     }
     if is_first("ca") {
         let cli::CaCommand::Ca { cluster_secret_file } = cli::CaCli::parse().command;

@@ -81,6 +81,9 @@ pub struct RunCursor {
 }
 
 impl RunCursor {
+    /// Below all runs.
+    pub(crate) const BOTTOM: RunCursor = RunCursor { scheduled_at: UnixMs(i64::MIN), attempt: 0, id: RunId(uuid::Uuid::nil()) };
+
     /// The position of a run. A newer run has a greater one.
     pub fn of(run: &Run) -> RunCursor {
         RunCursor { scheduled_at: run.scheduled_at, attempt: run.attempt, id: run.id }

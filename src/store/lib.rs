@@ -47,4 +47,4 @@ pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, Reco
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;
 pub use scan::{Read, RunSelection, Scan, Scanned};
-pub use writer::HistoryWriter;
+pub use writer::{HistorySize, HistoryWriter, Pruned, Spared};

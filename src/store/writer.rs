@@ -8,6 +8,7 @@ use chrono_flow_model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run
 
 use super::binding::ClusterBinding;
 use super::error::Result;
+use super::filter::RunCursor;
 use super::reader::HistoryReader;
 use super::settings::{SettingsChange, StoredSettings};
 
@@ -47,6 +48,27 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL
     /// F5). Returns how many rows it removed. If these are fewer than `batch_max`, nothing is left to remove.
     async fn prune_runs(&self, retention: Retention) -> Result<u64>;
+    /// Like `prune_runs`, but passes over the spared runs. It begins after `after`, which comes from an earlier call.
+    async fn prune_sparing(&self, retention: Retention, _spared: Spared, _after: Option<RunCursor>) -> Result<Pruned> {
+        let removed = self.prune_runs(retention).await?;
+        Ok(Pruned { removed, is_done: removed < u64::from(retention.batch_max), ..Pruned::default() })
+    }
+    /// The number of runs, and the size of their output.
+    async fn history_size(&self) -> Result<HistorySize> {
+        Ok(HistorySize::default())
+    }
+    /// Deletes the oldest output, up to about this size. Its runs stay, with `why` in `output_missing`. Returns the deleted size.
+    async fn prune_output(&self, _bytes: u64, _why: &str) -> Result<u64> {
+        Ok(0)
+    }
+    /// How much more output fits on the disk. Only an embedded database knows a limit.
+    async fn room_for_output(&self) -> Result<u64> {
+        Ok(u64::MAX)
+    }
+    /// Returns the space of deleted rows to the file system, if that is worth it. Returns whether another call would return more.
+    async fn shrink(&self) -> Result<bool> {
+        Ok(false)
+    }
 
     /// All rows of settings as they were at one instant, and the mark of a restore.
     async fn settings(&self) -> Result<StoredSettings>;
@@ -157,6 +179,42 @@ pub struct Retention {
     pub runs_max: Option<u64>,
     /// How many runs and revisions one call removes, so that it does not delay other calls.
     pub batch_max: u32,
+}
+
+/// The runs that stay beyond the limits of the history. The default spares none.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct Spared {
+    /// The runs for this many newest due times of each existing job.
+    pub occurrences: u32,
+    /// But no runs from before this instant.
+    pub since: Option<UnixMs>,
+}
+
+impl Spared {
+    /// A search for the later due times of a job reads this many rows. Few times have more than one first attempt.
+    pub(crate) fn rows_max(self) -> i64 {
+        3 * i64::from(self.occurrences)
+    }
+
+    pub(crate) fn may_cover(self, at: UnixMs) -> bool {
+        self.occurrences > 0 && Some(at) >= self.since
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct Pruned {
+    /// Runs and revisions.
+    pub removed: u64,
+    pub spared: u64,
+    /// The last spared run, by the time that counts for its age.
+    pub passed: Option<RunCursor>,
+    pub is_done: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct HistorySize {
+    pub runs: u64,
+    pub output_bytes: u64,
 }
 
 /// A revision, and the instant up to which it was in force.

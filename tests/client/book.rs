@@ -17,13 +17,13 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("docs/notifications.md", &[""]),
     // The tests of backups below run these.
     ("docs/backup.md", &["chrono-flow-data"]),
-    // tests/cluster/moved.rs runs these commands.
-    ("docs/backup.md", &["--database-url", "cluster resume"]),
     // tests/standalone/kept.rs restarts a server in this way.
     ("docs/restarts.md", &["--keep-runs-s"]),
     // tests/cluster/by_hand.rs runs these.
     ("docs/operations.md", &["for n in", "worker invite", "worker drain", "worker forget"]),
-    ("docs/operations.md", &["new-secret", "--cacert", "cluster add", "cluster remove", "cluster replace"]),
+    ("docs/operations.md", &["new-secret", "--cacert", "cluster add", "cluster remove", "cluster replace", "chrono-flow recover"]),
+    ("docs/backup.md", &["--database-url", "cluster resume"]),
+    ("docs/monitoring.md", &["chrono-flow ca"]),
     ("docs/security.md", &["worker invite"]),
     // tests/cluster/sign_in.rs runs this.
     ("docs/security.md", &["revoke --person"]),
@@ -44,14 +44,13 @@ crontab() { echo '30 6 * * * report'; }
 jq() { python3 -c 'import json, sys; print(json.load(sys.stdin)["id"])'; }
 kubectl() { cat kubernetes; }
 echo https://hooks.slack.example/1 > slack-url.txt
-export CHRONO_FLOW_SERVER=http://localhost:8080 CHRONO_FLOW_CLUSTER_SECRET=0123456789abcdef0123456789abcdef
+export CHRONO_FLOW_SERVER=http://localhost:8080
 "#;
 
 /// Texts that a reader would replace too, and commands that need an existing job.
 const REPLACEMENTS: &[(&str, &str)] = &[
     ("curl -s localhost:8080/v1/jobs", "cat dkron"),
     ("/opt/cronicle/bin/control.sh export", "cat cronicle"),
-    ("/etc/prometheus/", ""),
     ("https://chrono-flow.example", "http://localhost:8080"),
     ("cflow_…", "$(chrono-flow token create reader --role admin)"),
     ("chrono-flow why JOB", "chrono-flow job create JOB --schedule @daily --command true; chrono-flow why JOB"),

@@ -15,22 +15,14 @@ controller() {
     --rpc-listen 127.0.0.1:1200$1 "${@:2}" 2> controller-$1.log &
 }
 crash() { pkill -9 -P $$ -f -- "--node-id $1( |$)"; }
+crash_all() { local ids; ids=$(pgrep -P $$ -f -- '--role controller'); kill -9 $ids; wait $ids || true; }
 "#;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_commands_of_the_documents_start_and_operate_a_cluster() {
-    let postgres = Postgres::start();
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let operations = |part: &str| example("docs/operations.md", part);
     let steps = [
-        PRELUDE.to_owned(),
-        operations("--role controller"),
-        // Invitations need level 3.
-        "for n in 1 2 3; do eventually 'status $n | grep \"^level *[3-9]\"'; done".to_owned(),
-        operations("grep LEADER"),
-        "eventually 'test $(chrono-flow worker list | grep -cw ready) = 2'".to_owned(),
-        "chrono-flow job run date-printer --wait".to_owned(),
+        example("docs/monitoring.md", "chrono-flow ca").replace("/etc/prometheus/", ""),
         operations("worker drain"),
         operations("worker invite worker-7"),
         example("docs/security.md", "worker invite"),
@@ -51,10 +43,51 @@ fn the_commands_of_the_documents_start_and_operate_a_cluster() {
         "chrono-flow job run date-printer --wait".to_owned(),
         operations("new-secret"),
         "eventually 'grep \"reloaded the cluster secret\" controller-1.log'".to_owned(),
+        "test $(stat -c %a cluster-secret) = 600".to_owned(),
+    ];
+    run_in_a_cluster(&steps);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_commands_of_the_documents_recover_a_cluster_and_restore_its_backup() {
+    let second = Postgres::start();
+    let start_all = "for n in 1 2 3; do controller $n --cluster $ALL --http-listen 127.0.0.1:808$n; done";
+    let steps = [
+        example("docs/backup.md", "chrono-flow backup chrono-flow.backup"),
+        "crash_all; rm -r chrono-flow-data/controller-[23]".to_owned(),
+        operations("chrono-flow recover"),
+        start_all.to_owned(),
+        "eventually 'chrono-flow job run date-printer --wait'".to_owned(),
+        "crash_all; rm -r chrono-flow-data/controller-* cluster-secret".to_owned(),
+        example("docs/backup.md", "--database-url").replace("postgres://chrono_flow@db/chrono_flow", &second.url()),
+        format!("DB={}; {start_all}", second.url()),
+        "for n in 1 2 3; do eventually 'status $n | grep \"on hold\"'; done".to_owned(),
+        example("docs/backup.md", "cluster resume"),
+        "eventually 'chrono-flow job run date-printer --wait'".to_owned(),
+    ];
+    run_in_a_cluster(&steps);
+}
+
+fn operations(part: &str) -> String {
+    example("docs/operations.md", part)
+}
+
+fn run_in_a_cluster(steps: &[String]) {
+    let postgres = Postgres::start();
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let first = [
+        PRELUDE.to_owned(),
+        operations("--role controller"),
+        // A backup and `recover` need the newest level.
+        format!("for n in 1 2 3; do eventually 'status $n | grep \"^level *{}\"'; done", chrono_flow::level::level_max()),
+        operations("grep LEADER"),
+        "eventually 'test $(chrono-flow worker list | grep -cw ready) = 2'".to_owned(),
+        "chrono-flow job run date-printer --wait".to_owned(),
     ];
     // The examples add the number of the node to these ports, as the last digit.
     let (host, port) = unshared_address();
-    let mut script = steps.join("\n");
+    let mut script = [&first, steps].concat().join("\n");
     for (ours, theirs) in (port / 10..).zip(["127.0.0.1:1200", "127.0.0.1:808"]) {
         script = script.replace(theirs, &format!("{host}:{ours}"));
     }

@@ -26,6 +26,7 @@ mod notified;
 mod ready;
 mod refused;
 mod renewal;
+mod repairs;
 mod rotation;
 mod sealed;
 mod sign_in;

@@ -133,6 +133,7 @@ impl Controller {
             },
             history_days: 30,
             history_runs: 1_000_000,
+            history: Default::default(),
             notify: Default::default(),
         };
         let shutdown = Shutdown::default();

@@ -345,5 +345,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
             ],
         },
     ];
-    [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).collect()
+    let trouble = ClusterTrouble { code: "c s".into(), since: at, sentence: "s".into(), advice: "a".into() };
+    let alarms = Command::Tell(Tell::ClusterAlarms { at, troubles: vec![trouble], given_up: vec!["c".into()] });
+    [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).chain([alarms]).collect()
 }

@@ -14,5 +14,6 @@ mod script;
 mod sessions;
 mod workers;
 mod world;
+mod zone_rules;
 
 use chrono_flow_test_support::{calendar_seed, random as support};

@@ -136,6 +136,47 @@ fn the_start_and_end_of_each_cluster_trouble_are_notified_once() {
     assert_eq!([tell(&["a"]), tell(&["a"]), tell(&["a", "b"]), tell(&["b"]), tell(&[]), tell(&[])], [1, 1, 2, 3, 4, 4]);
 }
 
+#[test]
+fn many_alarms_share_a_message_and_one_that_is_given_up_is_no_recovery() {
+    let mut world = world();
+    world.apply(vec![Command::Raise { level: 7 }]);
+    put(&mut world, ANNOUNCEMENTS.name, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
+    let alarm = |code: String| ClusterTrouble { sentence: code.clone().into(), code: code.into(), since: DAY, advice: "a".into() };
+    let mut tell = |workers: std::ops::Range<u32>, given_up: &[&str]| {
+        let troubles = workers.map(|number| format!("worker_away w{number}")).chain(["database_away".into()]).map(alarm).collect();
+        let (before, given_up) = (world.ledger.messages().count(), given_up.iter().map(|code| (*code).into()).collect());
+        world.apply(vec![Command::Tell(Tell::ClusterAlarms { at: DAY, troubles, given_up })]);
+        let said = |about: &About| match about {
+            About::Cluster { trouble, is_over } => (trouble.sentence.chars().take(36).collect::<String>(), *is_over),
+            About::Jobs { .. } => unreachable!("there are no jobs"),
+        };
+        Vec::from_iter(world.ledger.messages().skip(before).map(|(_, message)| said(&message.about)))
+    };
+    assert_eq!(tell(0..100, &[]), [("database_away".into(), false), ("worker_away w0. The same for 99 more".into(), false)]);
+    assert_eq!(tell(0..100, &[]), []);
+    assert_eq!(tell(0..98, &["worker_away w99"]), [("Given up: worker_away w99".into(), false), ("worker_away w98".into(), true)]);
+    assert_eq!(tell(0..0, &[]), [("worker_away w0. The same for 97 more".into(), true)]);
+}
+
+#[test]
+fn each_wave_of_alarms_opens_its_own_incident_and_giving_up_opens_none() {
+    let mut world = world();
+    world.apply(vec![Command::Raise { level: 7 }]);
+    put(&mut world, TARGET.name, "ops", &Target { kind: TargetKind::Pagerduty, ..Target::default() });
+    put(&mut world, ANNOUNCEMENTS.name, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
+    let code = |number: i64| Box::<str>::from(format!("worker_away w{number}"));
+    let alarm = |number| ClusterTrouble { code: code(number), since: DAY + number, sentence: "s".into(), advice: "a".into() };
+    for (open, given_up) in [(0..6, 0..0), (0..0, 0..6), (10..16, 0..0)] {
+        let (troubles, given_up) = (open.map(alarm).collect(), given_up.map(code).collect());
+        world.apply(vec![Command::Tell(Tell::ClusterAlarms { at: DAY, troubles, given_up })]);
+    }
+    let about = Vec::from_iter(world.ledger.messages().map(|(_, message)| &message.about));
+    let [About::Cluster { trouble: first, is_over: false }, About::Cluster { trouble: second, is_over: false }] = about[..] else {
+        panic!("{about:?}")
+    };
+    assert_ne!(first.code, second.code);
+}
+
 // ---- the leader
 
 /// Seconds after the messages were created.

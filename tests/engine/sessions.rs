@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use chrono_flow_engine::leases::spare_returned;
 use chrono_flow_engine::staging::Staging;
 use chrono_flow_ledger::{Closing, Command, ForeignRun as Stranger, OpenRun, Reply, Request};
 use chrono_flow_model::{
@@ -221,4 +222,19 @@ fn a_manual_run_that_no_worker_can_take_ends_and_names_the_missing_label() {
     let row = &world.history[&run];
     assert_eq!((row.state, row.reason), (RunState::Skipped, Some(Reason::NoWorker)));
     assert!(row.error.as_deref().is_some_and(|error| error.contains("gpu=yes")), "{row:?}");
+}
+
+#[test]
+fn a_run_is_not_given_up_in_the_entry_in_which_its_worker_returns_with_it() {
+    let (mut world, session, run) = with_a_run();
+    world.apply(vec![Command::EndSession { at: world.now, session, unstarted_after: UnixMs::MAX }]);
+    let mut returns = opening(&world);
+    if let Command::OpenSession { held, previous, .. } = &mut returns {
+        (*held, *previous) = (vec![(run.id, run.epoch)], Some(session));
+    }
+    let outcome = Outcome::unstarted(RunState::Lost, Some(Reason::WorkerLost), world.now);
+    let mut plan = vec![Command::Close { at: world.now, runs: vec![Closing { run: run.id, epoch: run.epoch, outcome }] }];
+    spare_returned(&mut plan, std::slice::from_ref(&returns));
+    world.apply([vec![returns], plan].concat());
+    assert!(world.ledger.open_run(run.id).is_some_and(|run| run.assigned.as_ref().is_some_and(|to| to.session != session)));
 }

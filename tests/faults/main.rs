@@ -11,6 +11,7 @@ mod bits;
 mod clocks;
 mod deaths;
 mod disks;
+mod full;
 mod latency;
 mod loads;
 mod nat;
@@ -18,4 +19,4 @@ mod partitions;
 mod pauses;
 mod standby;
 
-use chrono_flow_test_support::{api, clock, cluster, node, postgres, wait, work};
+use chrono_flow_test_support::{api, backups, clock, cluster, node, port, postgres, wait, work};

@@ -480,6 +480,7 @@ fn heartbeat() -> Heartbeat {
         trouble: Some("full".into()),
         version: None,
         git_commit: None,
+        findings: Vec::new(),
         level: None,
     }
 }

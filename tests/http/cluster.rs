@@ -11,7 +11,7 @@ fn workers_and_members_are_listed() {
     let server = TestServer::start();
     let worker = json!({"id": "worker-1", "address": "127.0.0.1:50051", "labels": {}, "folders": [], "slots": 64,
         "running": 1, "staged": 2, "state": "ready", "trouble": null, "lease_expires_at": "2026-09-21T14:13:35Z",
-        "version": null, "git_commit": null, "invited": false, "refusal": null});
+        "version": null, "git_commit": null, "invited": false, "stay": "expiring", "refusal": null});
     assert_eq!(server.get("/workers").json(), json!([worker]));
     let cluster = json!({"cluster_id": "00000000-0000-0000-0000-000000000007", "leader": 1, "term": 2, "commit": 9, "applied": 9,
         "level": 2, "members": [{"id": 1, "address": "127.0.0.1:12000", "role": "leader", "reachable": true, "applied": 9, "level": 2,
@@ -61,9 +61,9 @@ fn invitations_are_listed_without_their_secrets() {
     let listed = |state: &str| {
         json!([
             {"worker": "web-*", "folders": [], "labels": {}, "state": "open", "uses_left": 3,
-                "expires_at": "2026-10-01T00:00:00Z", "joined": []},
+                "expires_at": "2026-10-01T00:00:00Z", "joined": [], "stay": "expiring"},
             {"worker": "worker-2", "folders": ["billing"], "labels": {"zone": "eu"}, "state": state, "uses_left": 1,
-                "expires_at": "2026-09-22T14:13:20Z", "joined": []},
+                "expires_at": "2026-09-22T14:13:20Z", "joined": [], "stay": "permanent"},
         ])
     };
     assert_eq!(server.get("/invitations").json(), listed("open"));

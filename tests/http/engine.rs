@@ -346,6 +346,7 @@ impl Engine for TestEngine {
 
     fn workers(&self) -> Vec<WorkerInfo> {
         vec![WorkerInfo {
+            stay: Default::default(),
             id: WorkerId("worker-1".into()),
             version: None,
             git_commit: None,

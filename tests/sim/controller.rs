@@ -159,6 +159,7 @@ impl Controller {
             },
             history_days: 30,
             history_runs: 1_000_000,
+            history: Default::default(),
             notify: Default::default(),
         };
         let Parts { handle, turns, inbox, background } = driver::assemble(engine_config, surroundings, Shutdown::default());

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{Command, Effect, Ledger, OpenRun, Reply, Write, decode_entry};
+use chrono_flow_model::settings::ABSENCE;
+use chrono_flow_model::worker::Absence;
 use chrono_flow_model::{Epoch, JobId, NodeId, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
 use uuid::Uuid;
 
@@ -46,6 +48,8 @@ pub struct Witness {
     pub starts: u64,
     /// Sessions that were closed by their workers.
     closed: BTreeSet<SessionId>,
+    /// The open alarms for workers that have vanished, each with its lost session.
+    missed: BTreeMap<Box<str>, SessionId>,
     /// New sessions that are not checked yet.
     pub opened: Vec<(WorkerId, Uuid)>,
     /// The data directories that have had a session in this ledger.
@@ -164,6 +168,7 @@ impl Witness {
             let decoded = Ledger::decode(&self.ledger.encode()).expect("a snapshot reads back");
             check!(SameLedger, decoded == self.ledger, "the snapshot at index {index} differs: {}", difference(&self.ledger, &decoded));
         }
+        self.check_missed();
         self.check_moved(&before, &effects);
         self.check_ledger(&effects);
         self.past.insert(index, self.ledger.clone());
@@ -234,6 +239,21 @@ impl Witness {
             None,
             "a run of a paused or deleted job is left alone"
         );
+    }
+
+    /// The alarm for a vanished worker lasts until that returns, or is forgotten.
+    fn check_missed(&mut self) {
+        let ledger = &self.ledger;
+        let open = BTreeSet::from_iter(ledger.cluster_troubles().filter(|alarm| alarm.kind() == "worker_away").map(|it| it.subject()));
+        self.missed.retain(|_, session| ledger.any_session(*session).is_some());
+        for worker in self.missed.keys() {
+            check!(AlarmEndsWithCause, open.contains(&**worker), "the alarm for worker {worker} has ended, and it is still away");
+        }
+        for worker in open {
+            if let Some(Absence::Vanished(session)) = ledger.value(ABSENCE, worker) {
+                self.missed.entry(worker.into()).or_insert(session);
+            }
+        }
     }
 
     fn check_ledger(&self, effects: &[Effect]) {

@@ -45,6 +45,7 @@ impl WorkerTasks {
             clock: Box::new(move || *for_clock.lock().unwrap()),
             grant_wish: Arc::default(),
             has_left: AtomicBool::new(false),
+            findings: Default::default(),
         });
         let reports = Arc::new(ReportQueue::default());
         let (spawn, spawned) = std::sync::mpsc::channel();

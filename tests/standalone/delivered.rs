@@ -137,6 +137,10 @@ fn a_wrong_target_keeps_its_messages_until_it_is_corrected() {
         set(&api, &format!("t{number}"), target(kind, inbox));
         fail(&api, &format!("job-{number}"), "text", &format!("t{number}"));
     }
+    let admin = crate::backups::Admin::new(&place, server.address());
+    let group = format!("The same for {} more: t1, ", cases.len() - 1);
+    eventually("people see them as one", || admin.ok("cluster status").contains(&group).then_some(()));
+    assert!(api.get("/ui/cluster").text.contains(&group));
     for (number, ((kind, status, body), wrong)) in cases.iter().zip(&inboxes).enumerate() {
         let (name, right) = (format!("t{number}"), Inbox::new(Manner::Answers(200)));
         let trouble = wait_trouble(&api, &name, "target_failing");

@@ -6,6 +6,7 @@
 
 mod caller;
 
+mod absent;
 mod backup;
 mod balance;
 mod calendars;
@@ -55,4 +56,4 @@ mod volumes;
 mod workload;
 mod zone_data;
 
-use chrono_flow_test_support::{api, audit, backups, inbox, port, random, server, wait, witness};
+use chrono_flow_test_support::{api, audit, backups, clock, inbox, node, port, random, server, wait, witness};

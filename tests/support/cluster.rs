@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -91,6 +92,7 @@ impl Cluster {
     pub fn prepare(options: Options) -> Cluster {
         let place = tempfile::tempdir().expect("a temporary directory");
         std::fs::write(place.path().join("secret"), "what only this cluster knows\n").expect("a secret");
+        std::fs::set_permissions(place.path().join("secret"), PermissionsExt::from_mode(0o600)).expect("a secret");
         let (host, port) = unshared_address();
         let witness = Witness::new(place.path());
         let (controllers, workers) = (options.controllers, options.workers);

@@ -86,7 +86,12 @@ impl Node {
 
     /// The output of `chrono-flow healthcheck` with this node's flags. An error if its exit code is not 0.
     pub fn healthcheck(&self, more: &[&str]) -> Result<String, String> {
-        let output = self.program().arg("healthcheck").args(more).args(&self.flags).output().expect("the program starts");
+        self.run("healthcheck", more)
+    }
+
+    /// The same for any command that takes the flags of a server.
+    pub fn run(&self, command: &str, more: &[&str]) -> Result<String, String> {
+        let output = self.program().arg(command).args(more).args(&self.flags).output().expect("the program starts");
         let says = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
         if output.status.success() { Ok(says(&output.stdout)) } else { Err(says(&output.stderr)) }
     }

@@ -77,6 +77,7 @@ impl Postgres {
         let reservation = netns::within(netns.as_deref(), || reserve_port(host));
         let port = reservation.local_addr().unwrap().port();
         fs::write(folder.path().join("password"), PASSWORD).unwrap();
+        fs::set_permissions(folder.path().join("password"), std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
         Postgres {
             folder,
             host: host.to_owned(),

@@ -206,6 +206,7 @@ impl Light {
             trouble: None,
             version: Some(NodeVersion::OWN),
             git_commit: None,
+            findings: Vec::new(),
             level: Some(chrono_flow::level::level_max()),
         };
         ControllerRequest::Heartbeat { heartbeat }

@@ -10,7 +10,7 @@ CROSS JOIN LATERAL (
         exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
         parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id
         FROM runs
-        WHERE job_id = wanted_job.id AND state = wanted.state AND day <= $3 AND day >= $4 AND scheduled_at < $5
+        WHERE job_id = wanted_job.id AND state = wanted.state AND day <= $3 AND day >= $4 AND scheduled_at < $5 AND backfill_id IS NULL
         ORDER BY day DESC, runs.scheduled_at DESC, runs.attempt DESC, runs.id DESC
         LIMIT 1) AS newest
     ORDER BY newest.scheduled_at DESC, newest.attempt DESC, newest.id DESC

@@ -88,6 +88,7 @@ impl Caller {
             version: Some(NodeVersion::OWN),
             git_commit: commit::own(),
             level: Some(level_max()),
+            findings: Vec::new(),
         })
     }
 

@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::runs::Now;
 use chrono_flow_model::limits::HEARTBEAT_MS;
 use chrono_flow_model::{RunId, SessionId};
+use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::link::Backoff;
 use chrono_flow_rpc::services::wire::{Heartbeat, Refusal, Report, RunReport, SessionOpened};
 
@@ -43,6 +44,8 @@ pub struct AgentContext {
     pub grant_wish: Arc<GrantWish>,
     /// The worker has given up its session and wants no other: it sends no more heartbeats and opens no session.
     pub has_left: AtomicBool,
+    /// The problems of this machine, for the heartbeats.
+    pub findings: std::sync::Mutex<Vec<chrono_flow_model::trouble::Finding>>,
 }
 
 /// Triggers heartbeats early, because something waits for a grant.
@@ -62,7 +65,8 @@ impl GrantWish {
 
 impl AgentContext {
     fn heartbeat(&self, session: SessionId) -> Option<Heartbeat> {
-        self.caller.heartbeat(&self.status.borrow(), session, (self.clock)().wall())
+        let heartbeat = self.caller.heartbeat(&self.status.borrow(), session, (self.clock)().wall())?;
+        Some(Heartbeat { findings: self.findings.locked().clone(), ..heartbeat })
     }
 
     #[doc(hidden)]

@@ -102,6 +102,8 @@ impl Kept {
                 }
                 return;
             }
+            // The frozen messages of a handover lack this limit.
+            Report::Exceeded { limit: super::messages::Limit::WorkerMemory, .. } => return,
             Report::Exceeded { token, limit } => (token, KeptEvent::Exceeded(limit)),
             Report::Exited { token, end, at, is_last } => (token, KeptEvent::Exited { exit: end.into(), at: at.wall, is_last }),
             Report::Stopped { token, ref processes } => (token, KeptEvent::Stopped { processes: processes.clone() }),

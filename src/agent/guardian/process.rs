@@ -113,7 +113,11 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
         rustix::thread::set_no_new_privs(true)?; // All commands inherit this.
     }
     let child_ends = ChildEnds::take_over_signals()?;
-    rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
+    rustix::process::set_child_subreaper(Some(rustix::process::getpid())).map_err(|error| {
+        io::Error::other(format!(
+            "the kernel refuses PR_SET_CHILD_SUBREAPER ({error}). Under an emulator, use the program for this processor"
+        ))
+    })?;
     let _ = rustix::thread::set_name(PROCESS_NAME);
     let link = take_link()?;
     let users = Users::of(run_as).map_err(io::Error::other)?;

@@ -81,6 +81,10 @@ impl Runs {
         self.by_keeper.get(&keeper).copied()
     }
 
+    pub fn keeper_of(&self, token: u64) -> Option<Pid> {
+        self.runs.get(&token)?.keeper
+    }
+
     pub fn take_events(&mut self) -> Vec<(u64, Event)> {
         std::mem::take(&mut self.events)
     }

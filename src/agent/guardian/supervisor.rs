@@ -14,15 +14,16 @@ use chrono_flow_model::{Usage, Values};
 use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
+use super::descendants::victims::Victims;
 use super::frames::{self, Outbox, breach};
 use super::handover::KeptOrder;
 use super::kept::{Entry, Kept};
-use super::messages::{Enforced, Order, Refusal, Report, SpawnOrder};
+use super::messages::{End, Enforced, Limit, Order, Refusal, Report, SpawnOrder};
 use super::runs::{Event, Runs};
 use super::spawning::cgroup::{Cgroups, Group};
 use super::spawning::command::{Failure, PreparedCommand, failure};
 use super::spawning::keeper::Keepers;
-use super::spawning::scripts::Scripts;
+use super::spawning::scripts::{Scripts, as_user};
 use super::spawning::spawn::{Done, Limits, Started, Starts};
 use super::spawning::values::ValueFiles;
 
@@ -55,6 +56,7 @@ pub(super) struct Supervisor {
     pub scripts: Scripts,
     values: ValueFiles,
     leftovers: Leftovers,
+    victims: Victims,
     pub out: Outbox,
     pub kept: Kept,
     /// The descriptors of `Order::Keep`.
@@ -86,6 +88,7 @@ impl Supervisor {
             scripts,
             values,
             leftovers,
+            victims: Victims::new(),
             out: Outbox::default(),
             kept: Kept::default(),
             handover: None,
@@ -246,6 +249,7 @@ impl Supervisor {
     /// Removes a run that is over, with its control group.
     fn release(&mut self, token: u64) {
         self.runs.remove(token);
+        self.victims.remove(token);
         if let (Some(group), Some(cgroups)) = (self.groups.remove(&token), &mut self.cgroups) {
             cgroups.remove(group);
         }
@@ -259,7 +263,10 @@ impl Supervisor {
                 events.retain(|(of, _)| *of != token); // It never became its command.
             }
             match outcome {
-                Ok(started) => self.started(token, started)?,
+                Ok(started) => {
+                    self.runs.keeper_of(token).into_iter().for_each(|keeper| self.victims.add(token, keeper, boottime_ms()));
+                    self.started(token, started)?;
+                }
                 Err(Failure::GivenUp) => {
                     if !is_given_up {
                         self.given_up(token)?;
@@ -292,7 +299,10 @@ impl Supervisor {
     fn report_event(&mut self, token: u64, event: Event) -> io::Result<()> {
         match event {
             Event::Exited { end, is_last } => {
-                if let Some(limit) = self.groups.get(&token).and_then(Group::exceeded) {
+                // A shell passes the signal of its last command on as an exit code.
+                let is_killed = matches!(end, End::Signal(libc::SIGKILL)) || matches!(end, End::Code(code) if code == 128 + libc::SIGKILL);
+                let by_machine = || (is_killed && self.victims.has_killed_during(token)).then_some(Limit::WorkerMemory);
+                if let Some(limit) = self.groups.get(&token).and_then(Group::exceeded).or_else(by_machine) {
                     self.report(&Report::Exceeded { token, limit })?;
                 }
                 self.report(&Report::Exited { token, end, at: Moment::now(), is_last })
@@ -376,14 +386,17 @@ impl Supervisor {
             self.runs.stop_marked(&self.keepers, now);
         }
         self.runs.look(&self.keepers, now);
-        self.settle()
+        self.settle()?;
+        // After `settle`, which forgets the runs whose keepers are free for others.
+        self.victims.raise_due(now, |uid, gid, write| as_user(uid, gid, write));
+        Ok(())
     }
 
     /// The next deadline for [`Supervisor::handle_due`], in milliseconds of CLOCK_BOOTTIME.
     pub fn next_due_boot_ms(&self) -> Option<u64> {
         // The lease includes its last millisecond.
         let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));
-        lease.into_iter().chain(self.runs.next_due_boot_ms()).chain(self.values.next_due_boot_ms()).min()
+        [lease, self.runs.next_due_boot_ms(), self.values.next_due_boot_ms(), self.victims.next_due_boot_ms()].into_iter().flatten().min()
     }
 
     fn gone(&mut self, token: u64, usage: Option<Usage>) -> io::Result<()> {

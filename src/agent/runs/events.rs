@@ -66,6 +66,8 @@ pub enum Exit {
 pub enum Limit {
     Memory,
     Processes,
+    /// The memory of the machine, or of the control group of the whole worker.
+    WorkerMemory,
 }
 
 impl Limit {
@@ -74,6 +76,7 @@ impl Limit {
         match self {
             Limit::Memory => "it exceeded `memory_max_bytes`",
             Limit::Processes => "it exceeded `processes_max`",
+            Limit::WorkerMemory => "the worker ran out of memory, so the kernel killed it",
         }
     }
 }

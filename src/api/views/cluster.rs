@@ -8,6 +8,7 @@ use serde_json::json;
 
 use chrono_flow_model::rights::invitation::Directions;
 use chrono_flow_model::text::shell::flag;
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Invitation, NodeId, Run, UnixMs, WorkerId, WorkerLimits, limits};
 
 use super::open::Open;
@@ -89,6 +90,9 @@ pub struct NewInvitation {
     /// When it expires. null: in a day.
     #[serde(default)]
     pub expires_at: Option<UnixMs>,
+    /// What the absence of its workers means. null: `permanent` for one name, and `expiring` for names with `*`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stay: Option<Stay>,
 }
 
 /// An invitation.
@@ -141,6 +145,9 @@ pub struct ListedInvitation {
     pub expires_at: UnixMs,
     /// The workers that have joined by this invitation.
     pub joined: Vec<WorkerId>,
+    /// What the absence of its workers means.
+    #[serde(default)]
+    pub stay: Stay,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -152,17 +159,29 @@ pub enum InvitationState {
     Used,
     /// It has expired.
     Expired,
+    /// The cluster secret was replaced since, so no worker can join by it.
+    OldSecret,
 }
 
 impl ListedInvitation {
-    pub fn new(invitation: Invitation, joined: Vec<WorkerId>, now: UnixMs) -> ListedInvitation {
-        let Invitation { worker, limits: WorkerLimits { folders, labels }, uses_left, expires_at } = invitation;
+    /// `authorities` has the keys of the cluster secrets that count, if they are known.
+    pub fn new(invitation: Invitation, joined: Vec<WorkerId>, authorities: &[String], now: UnixMs) -> ListedInvitation {
+        let stay = invitation.stay();
+        let Invitation { worker, limits: WorkerLimits { folders, labels }, uses_left, expires_at, authority, .. } = invitation;
+        let is_outdated = authority.is_some_and(|own| !authorities.is_empty() && !authorities.iter().any(|key| **key == *own));
         let state = match uses_left {
             0 => InvitationState::Used,
             _ if now >= expires_at => InvitationState::Expired,
+            _ if is_outdated => InvitationState::OldSecret,
             _ => InvitationState::Open,
         };
-        ListedInvitation { worker, folders, labels, state: Open::Known(state), uses_left, expires_at, joined }
+        ListedInvitation { worker, folders, labels, state: Open::Known(state), uses_left, expires_at, joined, stay }
+    }
+
+    /// Whether revoking this worker would also stop other machines from joining.
+    pub fn is_shared_by(&self, worker: &str) -> bool {
+        let is_open = matches!(self.state, Open::Known(InvitationState::Open));
+        is_open && *self.worker != *worker && self.joined.iter().any(|joined| joined.0 == worker)
     }
 }
 

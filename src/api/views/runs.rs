@@ -10,6 +10,8 @@ use chrono_flow_model::{JobId, Occurrence, Run, RunId, UnixMs};
 
 use super::calendars::BackfillOffer;
 
+/// Marks the empty history of a job whose runs may have been deleted, and has the time of the newest deleted run.
+pub const DELETED_UP_TO_HEADER: &str = "x-chrono-flow-deleted-up-to";
 /// Marks a page of runs that stopped early, and has the instant at which it stopped.
 pub const SEARCHED_TO_HEADER: &str = "x-chrono-flow-searched-to";
 pub const MARK_REASON_CHARS_MAX: usize = 500;

@@ -65,6 +65,7 @@ summaries! {
         cpu_ms: Option<u64>,
         memory_peak_bytes: Option<u64>,
         output_bytes: u64,
+        output_missing: Option<String>,
         skipped_count: Option<u64>,
         waits_for: Option<WaitSummary>,
     }
@@ -188,6 +189,8 @@ summaries! {
     }
 
     TroubleSummary of Trouble {
+        code: String,
+        subject: Option<String>,
         since: UnixMs,
         summary: String,
         impact: String,

@@ -427,18 +427,27 @@ pub enum WorkerCommand {
         /// When the invitation expires: `12h`, `30d` or RFC 3339. Default: in one day.
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
+        /// Its workers are missed until somebody forgets them. This is the default for a name without `*`.
+        #[arg(long, conflicts_with = "temporary")]
+        permanent: bool,
+        /// Its workers come and go. They leave without an alarm.
+        #[arg(long)]
+        temporary: bool,
     },
     /// List invitations, and the workers that have joined by them.
     Invitations,
-    /// Remove an invited worker from the cluster. Its open runs count as lost. To let it return, invite it again.
+    /// Remove an invited worker from the cluster, and revoke its invitation. Its open runs count as lost. You can invite it again.
     Revoke {
-        /// The --node-id of the worker.
+        /// The --node-id of the worker. `web-*` revokes only the invitations for these names.
         #[arg(value_name = "WORKER")]
         name: String,
+        /// Let other machines still join by the invitation that they share with this worker. Don't use it if that may be stolen.
+        #[arg(long)]
+        keep_invitation: bool,
     },
     /// Confirm that the machine of a worker is gone for good. Its open runs count as lost, and jobs that wait for them continue.
     Forget {
-        /// The --node-id of the worker.
+        /// The --node-id of the worker. `web-*` is for all absent workers whose names start with `web-`.
         #[arg(value_name = "WORKER")]
         name: String,
         /// Don't ask for confirmation. Without a terminal, the command never asks.

@@ -19,6 +19,10 @@ pub fn days(text: &str) -> Result<u32, String> {
     number(text, Unit::Days)
 }
 
+pub fn bytes(text: &str) -> Result<u64, String> {
+    number(text, Unit::Bytes)
+}
+
 fn number<T: TryFrom<i64>>(text: &str, unit: Unit) -> Result<T, String> {
     unit.read(text).and_then(|number| number.try_into().ok()).ok_or_else(|| format!("allowed: a whole number{}", unit.alternative()))
 }

@@ -15,6 +15,7 @@ use crate::screen::{Screen, Waiting, note, or_empty};
 use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
 use chrono_flow_api::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::trouble::{SINGLES_MAX, and_others, groups};
 use chrono_flow_model::version::with_commit;
 
 /// The pause between checks of a new member, and between repeated requests.
@@ -81,12 +82,17 @@ fn database(DatabaseSummary { kind, version, place, reachable, unrecorded_runs, 
 
 /// Prints the troubles with their time, effect and advice.
 fn verdict(screen: &Screen, troubles: Vec<TroubleSummary>) -> Result<(), Failure> {
-    match troubles.len() {
+    let groups = groups(troubles, |trouble| &trouble.code, SINGLES_MAX);
+    match groups.len() {
         0 => screen.line("All is well.")?,
         1 => screen.line("One thing needs attention:")?,
         count => screen.line(format_args!("{count} things need attention:"))?,
     }
-    for TroubleSummary { summary, since, impact, action } in troubles {
+    for mut group in groups {
+        let TroubleSummary { summary, since, impact, action, .. } = group.remove(0);
+        let since = group.iter().map(|other| other.since).fold(since, Ord::min);
+        let others = Vec::from_iter(group.into_iter().filter_map(|other| other.subject));
+        let summary = if others.is_empty() { summary } else { and_others(&summary, &others) + "." };
         screen.line("")?;
         screen.details(&[("wrong", summary), ("since", screen.when(since)), ("means", impact), ("do", action)])?;
     }

@@ -1,6 +1,6 @@
 //! `chrono-flow worker …`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
@@ -15,7 +15,7 @@ use chrono_flow_api::views::summaries::WorkerSummary;
 use chrono_flow_model::WorkerState;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::version::with_commit;
-use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::worker::{LabelChange, Stay};
 
 use super::drain::wait_until_idle;
 
@@ -35,13 +35,14 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
             api.delete(format!("/workers/{}/drain", encode(&name)), "no_such_worker")?;
             (name, "takes new runs again")
         }
-        WorkerCommand::Invite { name, folders, labels, uses, expires } => {
+        WorkerCommand::Invite { name, folders, labels, uses, expires, permanent, temporary } => {
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
             let wish = NewInvitation {
                 folders: folders.into_iter().map(Into::into).collect(),
                 labels: labels.into_iter().collect(),
                 uses: Some(uses),
                 expires_at,
+                stay: permanent.then_some(Stay::Permanent).or(temporary.then_some(Stay::Temporary)),
             };
             let answer = api.call(&Ask::send("POST", format!("/workers/{}/invitation", encode(&name)), Some(json!(wish))))?;
             warn(too_long_for_some(api, &answer.read()?).as_slice());
@@ -57,10 +58,11 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
             });
         }
         WorkerCommand::Invitations => return invitations(api, screen),
-        WorkerCommand::Revoke { name } => {
-            api.delete(format!("/workers/{}/invitation", encode(&name)), "no_such_worker")?;
+        WorkerCommand::Revoke { name, keep_invitation } => {
+            revoke(api, &name, keep_invitation)?;
             (name, "is removed from the cluster")
         }
+        WorkerCommand::Forget { name, yes } if name.ends_with('*') => return forget_all(api, screen, name.trim_end_matches('*'), yes),
         WorkerCommand::Forget { name, yes } => {
             let question = format!("Is the machine of worker {name} gone for good? Its open runs will count as lost.");
             if !yes && screen.can_ask() && !screen.ask(&question) {
@@ -72,6 +74,44 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
     };
     if !screen.is_json() {
         screen.line(format_args!("worker {name} {said}"))?;
+    }
+    Ok(0)
+}
+
+/// Says what else the revocation ends.
+fn revoke(api: &Api, worker: &str, keep_invitation: bool) -> Result<(), Failure> {
+    let invitations: Vec<ListedInvitation> = api.get("/invitations").and_then(|answer| answer.read()).unwrap_or_default();
+    let query = if keep_invitation { "?keep_invitation=true" } else { "" };
+    api.delete(format!("/workers/{}/invitation{query}", encode(worker)), "no_such_worker")?;
+    let Some(ListedInvitation { worker: names, .. }) = invitations.iter().find(|it| it.is_shared_by(worker)) else { return Ok(()) };
+    if keep_invitation {
+        note(format_args!("The invitation for `{names}` stays open. Whoever has it can still join under another name."));
+    } else {
+        let advice = "Invite them again. Next time, --keep-invitation keeps it";
+        warn(&[format!("the invitation for `{names}` is revoked too, so no new machine can join by it. {advice}")]);
+    }
+    Ok(())
+}
+
+/// Forgets the absent workers whose names have this beginning, also those that are no longer listed.
+fn forget_all(api: &Api, screen: &Screen, beginning: &str, yes: bool) -> Outcome {
+    let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+    let invitations: Vec<ListedInvitation> = api.get("/invitations")?.read()?;
+    let (absent, present): (Vec<_>, Vec<_>) = workers.into_iter().partition(|worker| worker.state == WorkerState::Unreachable);
+    let known = invitations.into_iter().flat_map(|invitation| invitation.joined).chain(absent.into_iter().map(|worker| worker.id));
+    let names = BTreeSet::from_iter(known.filter(|id| id.0.starts_with(beginning) && present.iter().all(|worker| worker.id != *id)));
+    if names.is_empty() {
+        return Err(Failure::Failed(format!("no absent worker has a name that starts with `{beginning}`")));
+    }
+    let question = format!("Are the machines of these {} workers gone for good? Their open runs will count as lost.", names.len());
+    if !yes && screen.can_ask() && !screen.ask(&question) {
+        return Ok(0);
+    }
+    for name in names {
+        api.delete(format!("/workers/{}", encode(&name.0)), "no_such_worker")?;
+        if !screen.is_json() {
+            screen.line(format_args!("worker {name} is forgotten"))?;
+        }
     }
     Ok(0)
 }
@@ -105,7 +145,7 @@ fn invited(screen: &Screen, invitation: &InvitationView, labels: &BTreeMap<Strin
 }
 
 fn invitations(api: &Api, screen: &Screen) -> Outcome {
-    let row = |ListedInvitation { worker, state, uses_left, expires_at, folders, labels, joined }| {
+    let row = |ListedInvitation { worker, state, uses_left, expires_at, folders, labels, joined, stay }| {
         vec![
             worker.into(),
             state.to_string(),
@@ -114,9 +154,10 @@ fn invitations(api: &Api, screen: &Screen) -> Outcome {
             listed(folders),
             pairs(&labels),
             listed(joined),
+            stay.name().into(),
         ]
     };
-    api.get("/invitations")?.show_table(screen, &["WORKER", "STATE", "#USES LEFT", "EXPIRES", "FOLDERS", "LABELS", "JOINED"], row)
+    api.get("/invitations")?.show_table(screen, &["WORKER", "STATE", "#USES LEFT", "EXPIRES", "FOLDERS", "LABELS", "JOINED", "STAY"], row)
 }
 
 fn list(api: &Api, screen: &Screen) -> Outcome {

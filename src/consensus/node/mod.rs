@@ -41,6 +41,10 @@ pub trait StateMachine: Send + 'static {
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send>;
     /// Replaces the state by a snapshot taken after entry `index`. An error means that the snapshot can't be read, and stops the node.
     fn restore(&mut self, index: u64, bytes: &[u8]) -> Result<(), String>;
+    /// Whether a member had this address before it was replaced. It then no longer counts in the configuration of this node.
+    fn is_old_address(&self, _id: NodeId, _address: &str) -> bool {
+        false
+    }
     /// Called after every turn that applied something or changed the status, so that readers see the new state.
     fn publish(&mut self, status: &Status);
 }

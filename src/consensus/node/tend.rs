@@ -192,10 +192,11 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
     fn member(&self, id: NodeId, record: &MemberRecord) -> Member {
         let is_self = id == self.config.node_id;
         let matched = if self.is_leader() { self.raw.raft.prs().get(id).map_or(0, |peer| peer.matched) } else { 0 };
+        // This node's own configuration is newer than the replicated address, unless it is from before the member was replaced.
+        let configured = self.config.seed_members.get(&id).filter(|address| !self.machine.is_old_address(id, address));
         Member {
             id,
-            // This node's own configuration is newer than the replicated address.
-            address: self.config.seed_members.get(&id).unwrap_or(&record.address).clone(),
+            address: configured.unwrap_or(&record.address).clone(),
             role: self.membership.role(id),
             store: record.store,
             reachable: is_self || self.is_reachable(id),

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use chrono_flow_model::NodeId;
 use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_platform::os::threads::off_requests;
 use chrono_flow_rpc::PeerClient;
 use chrono_flow_rpc::client::{Connected, Reconnecting};
 use chrono_flow_rpc::link::Dial;
@@ -86,10 +87,12 @@ impl PeerCalls {
             clients.retain(|(id, address), _| peers.get(id) == Some(address));
             clients.entry((peer, address.clone())).or_default().clone()
         };
-        let connect = async {
-            let (client, ended) = client(self.dial.dial(address).await?);
+        let dial = self.dial.clone();
+        let address = address.clone();
+        let connect = off_requests(async move {
+            let (client, ended) = client(dial.dial(&address).await?);
             Ok(Connected::new(client, ended))
-        };
+        });
         let connected = reconnecting.get(limit, connect).await.map_err(|error| CallError::Unreachable { peer, error })?;
         connected.call(deadline.saturating_duration_since(Instant::now()), call).await.map_err(|error| CallError::Broken { peer, error })
     }

@@ -36,7 +36,8 @@ pub enum FoundingError {
     #[error(
         "the data directory of controller {own} is empty, but the cluster knows this controller with another one ({store}, says controller \
          {by}). If the old directory still exists, start with it. Otherwise run `chrono-flow cluster replace {own}` against a running \
-         controller, and start this one again"
+         controller, and start this one again. If more than half of the controllers are lost, stop the others, and run \
+         `chrono-flow recover` there"
     )]
     Wiped { own: NodeId, by: NodeId, store: Uuid },
     #[error(

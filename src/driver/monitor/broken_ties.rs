@@ -12,6 +12,7 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::limits::FLOW_KEPT_MS;
 use chrono_flow_model::settings::LOCK;
+use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::{Trouble, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
@@ -19,8 +20,6 @@ use chrono_flow_platform::os::lock::Locked;
 const LOOK: Duration = Duration::from_secs(1);
 const REST: u32 = 200;
 const REST_MAX: Duration = Duration::from_secs(30);
-/// A trouble names this many jobs.
-const NAMED_MAX: usize = 10;
 
 pub async fn watch(inner: &Arc<EngineState>) {
     // Only an import brings jobs without their calendar (PROTOCOL J1). So once all have theirs, they keep it.
@@ -43,11 +42,11 @@ pub async fn watch(inner: &Arc<EngineState>) {
             drop(ledger);
             Vec::new()
         };
-        found.extend(listed(&lacking).map(|jobs| {
-            trouble("calendar_missing", &format!("some jobs name calendars that don't exist: {jobs}"))
-                .means("Their working days are Monday to Friday, without holidays.")
-                .advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")
-        }));
+        let means = "Their working days are Monday to Friday, without holidays.";
+        found.extend(
+            of_jobs("calendar_missing", "some jobs name calendars that don't exist", means, lacking)
+                .map(|found| found.advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")),
+        );
         found.extend(broken);
         *inner.job_health.broken_ties.locked() = found;
         inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
@@ -57,21 +56,18 @@ pub async fn watch(inner: &Arc<EngineState>) {
 fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
     let (mut links, mut locks) = (Vec::new(), Vec::new());
     for (job, ties) in ledger.tied_jobs() {
-        let naming = |name: &str| Some(format!("`{}` names `{name}`", ledger.packed_job(job)?.head().name));
+        let naming = |name: &str| Some((ledger.packed_job(job)?.head().name.to_owned(), name.to_owned()));
         links.extend(ledger.deleted_links(job).iter().filter_map(|name| naming(name)));
         locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK.name, name).is_none()).filter_map(|name| naming(name)));
     }
-    let links = listed(&links).map(|jobs| {
-        trouble("parent_deleted", &format!("some jobs depend on deleted jobs: {jobs}"))
-            .means("Their flows or schedules no longer start them.")
-            .advise("Remove the name from `after` or `needs`. Or create the deleted job again, and then save the other job again.")
+    let means = "Their flows or schedules no longer start them.";
+    let links = of_jobs("parent_deleted", "some jobs depend on deleted jobs", means, links).map(|found| {
+        found.advise("Remove the name from `after` or `needs`. Or create the deleted job again, and then save the other job again.")
     });
-    let locks = listed(&locks).map(|jobs| {
-        trouble("lock_missing", &format!("some jobs name locks that don't exist: {jobs}"))
-            .means("Such a lock admits one run at a time in the whole cluster.")
-            .advise_command("Remove the name from `locks`, or declare the lock", "lock set NAME")
-    });
-    let workers = listed(old_workers).map(|workers| {
+    let means = "Such a lock admits one run at a time in the whole cluster.";
+    let locks = of_jobs("lock_missing", "some jobs name locks that don't exist", means, locks)
+        .map(|found| found.advise_command("Remove the name from `locks`, or declare the lock", "lock set NAME"));
+    let workers = (!old_workers.is_empty()).then(|| some_names(old_workers)).map(|workers| {
         trouble("workers_too_old", &format!("some workers are too old for flows and locks: {workers}"))
             .means("They get no runs of jobs with steps after them, or with `after`, `needs`, `fan_out`, `locks` or `priority`.")
             .advise("Upgrade these workers.")
@@ -79,9 +75,11 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
     [links, locks, workers].into_iter().flatten().collect()
 }
 
-fn listed(names: &[String]) -> Option<String> {
-    let more = if names.len() > NAMED_MAX { format!(" and {} more", names.len() - NAMED_MAX) } else { String::new() };
-    Some(names.chunks(NAMED_MAX).next()?.join(", ") + &more)
+/// `namers` has the jobs, each with the name that it uses in vain. None if there are none.
+fn of_jobs(code: &'static str, lead: &str, impact: &str, namers: Vec<(String, String)>) -> Option<Trouble> {
+    let each = Vec::from_iter(namers.iter().map(|(job, name)| format!("`{job}` names `{name}`")));
+    let found = (!each.is_empty()).then(|| trouble(code, &format!("{lead}: {}", some_names(&each))))?;
+    Some(found.means(impact).concerns(lead, namers.into_iter().map(|(job, _)| job)))
 }
 
 /// It lasts as long as a flow from that time could be resumed, and as long as one is open.

@@ -7,8 +7,6 @@ use chrono_flow_ledger::{Ledger, PackedJob};
 use chrono_flow_model::limits::{CALENDAR_WARNING_DAYS, DAY_MS};
 use chrono_flow_model::{Date, JobId, Trouble, UnixMs};
 
-const TROUBLES_MAX: usize = 20;
-
 /// The name of each calendar with `valid_until`, that day, and its end in UTC.
 pub(super) fn ends(ledger: &Ledger) -> impl Iterator<Item = (&str, Date, UnixMs)> {
     ledger.calendars().filter_map(|it| it.calendar.valid_until.map(|last| (&*it.name, last, UnixMs((i64::from(last.0) + 1) * DAY_MS))))
@@ -17,7 +15,7 @@ pub(super) fn ends(ledger: &Ledger) -> impl Iterator<Item = (&str, Date, UnixMs)
 pub(super) fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Trouble> {
     let mut near: Vec<_> = ends(ledger).filter(|(.., end)| end.since(now) <= i64::from(CALENDAR_WARNING_DAYS + 1) * DAY_MS).collect();
     near.sort_by_key(|(_, last, _)| *last);
-    near.into_iter().take(TROUBLES_MAX).map(move |(name, last, end)| {
+    near.into_iter().map(move |(name, last, end)| {
         let (code, verb) = if now < end { ("calendar_ends", "ends") } else { ("calendar_ended", "has ended") };
         trouble(code, &format!("the calendar `{name}` {verb} on {last}"))
             .about(name)
@@ -26,12 +24,11 @@ pub(super) fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Tro
     })
 }
 
-/// Reads every job, but parses only those that may name a missing calendar.
-pub(super) fn missing(ledger: &Ledger) -> Vec<String> {
+/// The jobs that name a missing calendar, each with that name. Reads every job, but parses only those that may be among them.
+pub(super) fn missing(ledger: &Ledger) -> Vec<(String, String)> {
     let is_missing = |name: &str| ledger.calendar(name).is_none();
     let begins_so = |text: &str| String::deserialize(&mut serde_json::Deserializer::from_str(text)).is_ok_and(|name| is_missing(&name));
-    let naming =
-        |job: &PackedJob| Some(format!("`{}` names `{}`", job.head().name, job.unpack().spec.calendar.filter(|name| is_missing(name))?));
+    let naming = |job: &PackedJob| Some((job.head().name.to_owned(), job.unpack().spec.calendar.filter(|name| is_missing(name))?.into()));
     let jobs = ledger.jobs_after(JobId(i64::MIN));
     jobs.filter(|job| job.text().as_str().split("\"calendar\":").skip(1).any(begins_so)).filter_map(naming).collect()
 }

@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 use crate::notify::{Blame, Progress};
 use crate::state::shared::EngineState;
-use chrono_flow_ledger::{About, Command, Message, NotificationUpdate};
+use chrono_flow_ledger::{About, Command, Ledger, Message, NotificationUpdate};
+use chrono_flow_model::level::STAYS;
 use chrono_flow_model::{ClusterTrouble, Trouble, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -33,9 +34,8 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
                 let found = found(&inner);
                 leaderless.look(&inner, &found).await;
                 if inner.is_licensed()
-                    && let Some(troubles) = lasting.settle(ledger.cluster_troubles(), found, inner.clock.boot_ms())
-                    && let Err(error) =
-                        inner.proposer.propose(vec![Command::Tell(NotificationUpdate::Cluster { at: inner.clock.wall(), troubles })]).await
+                    && let Some(troubles) = lasting.settle(singles(&ledger), found, inner.clock.boot_ms())
+                    && let Err(error) = inner.proposer.propose(vec![Command::Tell(update(&inner, &ledger, troubles))]).await
                 {
                     log::debug!("can't send notifications about the cluster: {error}");
                 }
@@ -50,6 +50,21 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     }
 }
 
+/// The open alarms. The ledger itself keeps and ends those for its groups.
+fn singles(ledger: &Ledger) -> impl Iterator<Item = &ClusterTrouble> {
+    ledger.cluster_troubles().filter(|told| !told.is_group())
+}
+
+fn update(inner: &EngineState, ledger: &Ledger, troubles: Vec<ClusterTrouble>) -> NotificationUpdate {
+    let at = inner.clock.wall();
+    if ledger.level() < STAYS {
+        return NotificationUpdate::Cluster { at, troubles };
+    }
+    let open = BTreeSet::from_iter(troubles.iter().map(|trouble| &trouble.code));
+    let given_up = inner.given_up(ledger, singles(ledger).filter(|told| !open.contains(&told.code)));
+    NotificationUpdate::ClusterAlarms { at, troubles, given_up }
+}
+
 /// Tests can replace [`LASTS_MS`], so that they need not wait for minutes.
 fn lasts_ms() -> i64 {
     chrono_flow_model::testing::variable("CHRONO_FLOW_TROUBLE_LASTS_MS").unwrap_or(LASTS_MS)
@@ -61,9 +76,8 @@ fn found(inner: &EngineState) -> Vec<ClusterTrouble> {
 }
 
 fn shorten(trouble: &Trouble) -> ClusterTrouble {
-    let code = trouble.subject.as_ref().map_or_else(|| trouble.code.to_owned(), |subject| format!("{} {subject}", trouble.code));
     ClusterTrouble {
-        code: code.into(),
+        code: trouble.alarm().into(),
         since: trouble.since,
         sentence: trouble.summary.trim_end_matches('.').into(),
         advice: format!("{} {}", trouble.impact, trouble.action).into(),
@@ -95,10 +109,14 @@ impl Lasting {
                 *known = (now_boot_ms, since);
             }
         }
-        let has_lasted = |code: &str| self.0.get(code).is_some_and(|(since_boot_ms, _)| now_boot_ms - since_boot_ms >= lasts_ms());
-        if !self.0.keys().any(|code| has_lasted(code)) {
+        let lasted_ms = |code: &str| self.0.get(code).map(|(since_boot_ms, _)| now_boot_ms - since_boot_ms);
+        let kind = |code: &str| found.get(code).or(told.get(code)).map(|trouble| (trouble.kind(), found.contains_key(code)));
+        let due = BTreeSet::from_iter(self.0.keys().filter(|code| lasted_ms(code) >= Some(lasts_ms())).map(|code| kind(code)));
+        if due.is_empty() {
             return None;
         }
+        // Workers that die together are noticed one after the other. They share a message.
+        let has_lasted = |code: &str| due.contains(&kind(code)) && lasted_ms(code) >= Some(lasts_ms() / 2);
         let new = found.iter().filter(|(code, _)| told.contains_key(*code) || has_lasted(code));
         let old = told.iter().filter(|(code, _)| !found.contains_key(*code) && !has_lasted(code));
         let since = |trouble: &ClusterTrouble| self.0.get(&trouble.code).and_then(|(_, since)| *since).unwrap_or(trouble.since);

@@ -1,5 +1,6 @@
 //! The state of the cluster: collects the facts about members and troubles. `engine::query::troubles` judges them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,18 +8,21 @@ use std::time::Duration;
 use crate::state::members::IN_PROCESS;
 use crate::state::shared::{EngineHandle, EngineState};
 use crate::turns::CHANGES_BYTES_MAX;
-use crate::volatile::workers::still_drained;
+use crate::volatile::workers::{absent, still_drained};
 use chrono_flow_consensus::{Member, MemberRole, Status};
+use chrono_flow_engine::absence;
 use chrono_flow_engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_engine::query::recorded;
 use chrono_flow_engine::query::target_health;
 use chrono_flow_engine::query::time_zones;
-use chrono_flow_engine::query::troubles::{Facts, HostFacts, Queue, troubles};
+use chrono_flow_engine::query::troubles::{Facts, HostFacts, Queue, credentials, troubles};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::level::level_max;
+use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::settings::FINDINGS;
 use chrono_flow_model::worker::NodeVersion;
-use chrono_flow_model::{NodeId, Trouble};
+use chrono_flow_model::{ClusterTrouble, NodeId, Trouble, UnixMs};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -31,12 +35,14 @@ const LOOK_EVERY_MAX: Duration = Duration::from_secs(10);
 /// The pause between two queries for the version of the database, and for runs without a record.
 const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
 const UNEXPLAINED_MAX: u32 = 10_000;
-const DAY_MS: i64 = 86_400_000;
+/// Workers have this long to connect to a new ledger.
+const RETURN_MS: i64 = 20_000;
 
 impl EngineHandle {
     /// Sets the facts from other parts of the process.
     pub fn set_premises(&self, premises: HostFacts) {
         *self.inner.trouble_facts.host.locked() = premises;
+        self.inner.trouble_facts.knows_host.store(true, Ordering::Relaxed);
     }
 
     /// Notes what the time zone data of the system would change, if it is newer. Blocks while it reads all jobs.
@@ -113,20 +119,39 @@ impl EngineState {
             Some((worker, run, why))
         };
         let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
-        if secret.as_ref().is_some_and(|secret| secret.old().is_some()) && known.settings.sealed_with != secret {
-            premises.old_secret.push("the database".into());
+        if secret.as_ref().is_some_and(|secret| secret.old().is_some()) {
+            premises.old_secret.extend((known.settings.sealed_with != secret).then(|| "the database".into()));
+            premises
+                .old_secret
+                .extend(self.authority().iter().flat_map(|key| credentials::with_old_secret(ledger, &hex::encode(key), now)));
         }
+        let absent = absent(ledger, now);
+        let aging = self.aging_troubles(ledger, members, now);
+        // The first day after a restore has a trouble of its own for them.
+        let is_named = aging.iter().any(|trouble| trouble.code == "workers_not_returned");
+        let had_time = !is_named && now.since(ledger.founded_at()) >= RETURN_MS;
+        let others = members.iter().map(|member| member.id).filter(|id| *id != status.node_id);
+        let findings_of = |id: NodeId| ledger.value(FINDINGS, &id.to_string()).into_iter().flatten().map(move |finding| (id, finding));
+        let (unexplained, unexplained_jobs) = self.trouble_facts.unexplained.locked().clone();
+        let unreached = self.trouble_facts.unreached.locked().clone();
         let mut found = troubles(&Facts {
             now,
             starting: None,
             leader: status.leader,
             voters: voters.map(|member| (member.id, member.reachable)).collect(),
+            learners: members.iter().filter(|member| member.role == "learner").map(|member| (member.id, member.address.clone())).collect(),
+            own: (!is_standalone(members)).then_some(status.node_id),
+            of_controllers: others.flat_map(findings_of).collect(),
+            of_workers: self.volatile.workers.findings(),
+            drops_output: known.needs_room.is_some(),
             zone_data: members.iter().filter_map(|member| Some((member.id, self.zone_data_of(member.id, status)?))).collect(),
             newer_zones: self.trouble_facts.newer_zones.locked().clone(),
             is_standalone: is_standalone(members),
             workers: self.workers(ledger),
             still_drained: still_drained(ledger),
-            stopped: self.volatile.workers.stopped(ledger),
+            stopped: absent.iter().filter(|(_, since)| since.is_none()).map(|(worker, _)| worker.clone()).collect(),
+            away_since: absent.iter().filter_map(|(worker, since)| Some((worker.clone(), (*since)?))).collect(),
+            never_returned: had_time.then(|| ledger.never_returned()).into_iter().flatten().map(|(worker, _)| worker).collect(),
             stuck: self.volatile.runs.stuck().into_iter().filter_map(with_worker).collect(),
             clock: self.volatile.clocks.trouble(),
             shut_out: known.shut_out_by.map(|newer| (ledger.number(), newer)),
@@ -136,9 +161,11 @@ impl EngineState {
             jobs: Queue { is: ledger.jobs_bytes(), max: self.settings.jobs_bytes_max },
             store: known.trouble,
             waits_until: ledger.waits_until(now),
-            left_out: known.left_out,
-            unexplained: self.trouble_facts.unexplained.load(Ordering::Relaxed),
-            unreached: self.trouble_facts.unreached.locked().clone(),
+            left_out: recorded::unreadable_jobs(ledger, now),
+            unexplained,
+            unexplained_jobs,
+            unreached: unreached.reasons,
+            unreached_by: unreached.by,
             premises,
             on_hold_since: ledger.on_hold_since(),
             lacks_secret: secret.is_none() && recorded::has_settings(ledger),
@@ -148,14 +175,36 @@ impl EngineState {
         found.extend(target_health::troubles(ledger, now));
         found.extend(super::calendars::troubles(ledger, now).map(|trouble| Trouble { since: now, ..trouble }));
         found.extend(self.job_health.broken_ties.locked().iter().map(|trouble| Trouble { since: now, ..trouble.clone() }));
-        if ledger.restored().is_some() {
-            let takes_workers = !is_standalone(members) || self.authority().is_ok();
-            found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
-        }
+        found.extend(aging.into_iter().map(|trouble| Trouble { since: now, ..trouble }));
         self.trouble_facts.since.locked().date(&mut found);
         // The hold began with the ledger.
         found.iter_mut().filter(|trouble| trouble.code == "on_hold").for_each(|hold| hold.since = now.min(ledger.founded_at()));
         found
+    }
+
+    /// The troubles that end after some time, even if their cause remains.
+    fn aging_troubles(&self, ledger: &Ledger, members: &[MemberInfo], now: UnixMs) -> Vec<Trouble> {
+        let mut found = credentials::troubles(ledger, now);
+        if ledger.restored().is_some() {
+            let takes_workers = !is_standalone(members) || self.authority().is_ok();
+            found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
+        }
+        found
+    }
+
+    /// Those of these ended alarms whose cause remains.
+    pub(super) fn given_up<'a>(&self, ledger: &Ledger, ended: impl Iterator<Item = &'a ClusterTrouble>) -> Vec<Box<str>> {
+        // With today's facts, an earlier time shows what only the passing time has ended.
+        let earlier = self.clock.wall() - DAY_MS / 2;
+        let aged = Vec::from_iter(self.aging_troubles(ledger, &[], earlier).iter().map(Trouble::alarm));
+        let remains = |alarm: &&ClusterTrouble| match alarm.kind() {
+            "runs_unexplained" | "ledger_inconsistent" | "jobs_unreadable" => true,
+            "worker_away" => absence::is_given_up(ledger, alarm.subject()),
+            "worker_refused" => ledger.sessions().all(|session| session.worker.0 != alarm.subject()),
+            "settings_missing" => !recorded::missing(ledger, earlier).is_empty(),
+            _ => aged.iter().any(|code| **code == *alarm.code),
+        };
+        ended.filter(remains).map(|alarm| alarm.code.clone()).collect()
     }
 }
 
@@ -179,7 +228,8 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
             let now = inner.clock.wall();
             // While the database is down, the last answer counts.
             if let Ok(runs) = inner.store.unexplained(now - DAY_MS, now, UNEXPLAINED_MAX).await {
-                inner.trouble_facts.unexplained.store(runs.len() as u64, Ordering::Relaxed);
+                let jobs = BTreeSet::from_iter(runs.iter().map(|run| run.job_name.clone()));
+                *inner.trouble_facts.unexplained.locked() = (runs.len() as u64, jobs.into_iter().collect());
                 if let Ok(version) = inner.store.version().await {
                     inner.volatile.database.set_version(version);
                 }
@@ -193,6 +243,8 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
         () = asking => {}
         () = super::broken_ties::watch(&inner) => {}
         () = super::refusals::write(&inner) => {}
+        () = super::notes::write(&inner) => {}
+        () = super::notes::write_zone_rules(&inner) => {}
         () = shutdown.requested() => {}
     }
 }

@@ -4,12 +4,15 @@ use serde::Serialize;
 use url::form_urlencoded::byte_serialize;
 use uuid::Uuid;
 
+use chrono_flow_engine::absence;
 use chrono_flow_ledger::{About, Ledger, Message, Remark};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
+use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, UnixMs};
+use std::collections::BTreeSet;
 
 use super::work::Work;
 
@@ -71,6 +74,9 @@ impl Letter {
             self.text.extend(advice(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
+        if self.is_good {
+            self.name_given_up(ledger);
+        }
         match kind {
             TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
             TargetKind::Pagerduty if self.is_good && !self.runs.is_empty() => {
@@ -80,6 +86,22 @@ impl Letter {
             _ => {}
         }
         self
+    }
+
+    /// A job for each worker succeeds again when a missing worker is given up. The work on that one is still not done.
+    fn name_given_up(&mut self, ledger: &Ledger) {
+        for job in self.runs.iter().filter_map(|run| ledger.job(run.job_id)) {
+            let steps = ledger.later_steps(job.id).into_iter().filter_map(|step| ledger.job(step));
+            let gone = BTreeSet::from_iter(steps.chain([job.clone()]).flat_map(|job| absence::given_up_for(ledger, &job.spec)));
+            if gone.is_empty() {
+                continue;
+            }
+            let (name, workers) = (&job.spec.name, some_names(&Vec::from_iter(gone)));
+            if self.count == 1 {
+                self.title = format!("{name} goes on without {workers}");
+            }
+            self.text += &format!(" {name} no longer runs on workers that were given up after a day of absence: {workers}.");
+        }
     }
 
     /// Whether this run opens no alarm, so that no recovery follows.

@@ -15,7 +15,9 @@ use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
 use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Reply};
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::settings::INVITED_WORKER;
+use chrono_flow_model::settings::UNREADABLE_JOBS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{JobId, JobRecord};
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -122,7 +124,10 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     chunk.begin = Some(Begin { watermark, ..usual });
     let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark + WORKERS_COME_MS) });
     propose_all(inner, [Command::Import(chunk)].into_iter().chain(resume).collect()).await?;
-    finish(inner, claim, &left_out);
+    finish(inner, claim);
+    if !left_out.is_empty() {
+        propose(inner, inner.put(UNREADABLE_JOBS, "", Some(some_names(&left_out).as_str()), &Default::default())?).await?;
+    }
     Ok(())
 }
 
@@ -205,13 +210,10 @@ async fn begin(engine: &EngineHandle, claim: Claim) -> anyhow::Result<Begin> {
     }
 }
 
-fn finish(inner: &EngineState, claim: Claim, left_out: &[String]) {
+fn finish(inner: &EngineState, claim: Claim) {
     let ledger = inner.shared.ledger();
     if claim.newest_job > 0 {
         log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
-    }
-    if !left_out.is_empty() {
-        inner.volatile.database.set_left_out(left_out.join(", "));
     }
 }
 

@@ -51,7 +51,9 @@ pub async fn record(inner: &EngineState, ledger: &Ledger, rows_max: usize) -> an
         (count >= RECORDED_ROWS_MAX || output_bytes >= BATCH_OUTPUT_BYTES_MAX as u64).then_some(index)
     });
     let mut rest = ledger.unrecorded_up_to(last.unwrap_or(end)).peekable();
-    let mut lane = Written { number: ledger.number(), at: ledger.recorded_up_to(Lane::Runs), runs: Vec::new(), without_output: Vec::new() };
+    let room = if output_bytes > 0 { inner.store.room_for_output().await? } else { u64::MAX };
+    let at = ledger.recorded_up_to(Lane::Runs);
+    let mut lane = Written { number: ledger.number(), at, runs: Vec::new(), without_output: Vec::new(), room };
     while rest.peek().is_some() {
         lane.write(inner, ledger, rows_max, &mut rest).await?;
     }
@@ -86,9 +88,26 @@ struct Written {
     at: u64,
     runs: Vec<RunId>,
     without_output: Vec<RunId>,
+    /// This much more output fits on the disk.
+    room: u64,
 }
 
 impl Written {
+    /// Gives up the output of a run if it does not fit. The row matters more, and so does the ledger on the same disk.
+    fn within_room(&mut self, inner: &EngineState, ledger: &Ledger, mut run: Run) -> Run {
+        let kept_max = run.output_truncated.then(|| ledger.job(run.job_id)).flatten().map(|job| u64::from(job.spec.max_output_bytes));
+        let bytes = run.output_bytes.min(kept_max.unwrap_or(u64::MAX));
+        match self.room.checked_sub(bytes) {
+            _ if run.output_missing.is_some() => {}
+            Some(left) => self.room = left,
+            None => {
+                inner.volatile.database.lacks_room(bytes);
+                run.output_missing = Some("the disk of the database was nearly full".into());
+            }
+        }
+        run
+    }
+
     /// Writes as many rows as fit into one transaction.
     async fn write<'a>(
         &mut self,
@@ -106,7 +125,8 @@ impl Written {
                 && has_room(batch.runs.len() + fetching.len())
                 && let Some((index, row)) = rest.next()
             {
-                fetching.push_back(whole(inner, self.number, index, ledger.with_parameters(Run::clone(row))));
+                let row = self.within_room(inner, ledger, ledger.with_parameters(Run::clone(row)));
+                fetching.push_back(whole(inner, self.number, index, row));
             }
             let Some((index, run, pages)) = fetching.next().await else { break };
             self.without_output.extend(pages.is_none().then_some(run.id));

@@ -45,13 +45,17 @@ pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usiz
 
 /// Writes all jobs again in their current state (PROTOCOL F6).
 pub async fn write_anew(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
+    Ok(inner.volatile.database.note(write_jobs(&*inner.store, ledger).await)?)
+}
+
+pub(super) async fn write_jobs(store: &dyn chrono_flow_store::HistoryWriter, ledger: &Ledger) -> chrono_flow_store::Result<()> {
     let mut after = JobId(0);
     loop {
         let page: Vec<_> = ledger.jobs_after(after).take(BATCH_ROWS_MAX).collect();
         let is_last = page.len() < BATCH_ROWS_MAX;
         let next = page.last().map_or(after, |job| job.head().id);
         let rows = page.into_iter().map(|job| job.record("unknown")).collect();
-        inner.volatile.database.note(inner.store.rewrite_jobs(ledger.number(), ledger.applied(), after, rows, is_last).await)?;
+        store.rewrite_jobs(ledger.number(), ledger.applied(), after, rows, is_last).await?;
         after = next;
         if is_last {
             return Ok(());

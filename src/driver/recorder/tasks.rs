@@ -1,17 +1,13 @@
 //! The recorder: writes changes and ended runs from the ledger into the database, each lane in the order of the log. When the database has
-//! them, the ledger forgets them (PROTOCOL F). Also deletes old history.
+//! them, the ledger forgets them (PROTOCOL F).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use crate::state::pace::Pace;
-use crate::state::shared::{EngineConfig, EngineState};
-use chrono_flow_ledger::{CalendarCommand, Command, Lane};
-use chrono_flow_model::UnixMs;
+use crate::state::shared::EngineState;
+use chrono_flow_ledger::Lane;
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::Retention;
 
 use super::revisions::{self, BATCH_ROWS_MAX};
 use super::{audit, history};
@@ -29,9 +25,6 @@ const POLL: Duration = Duration::from_millis(50);
 /// The pause after a failure. It doubles from the first limit to the second.
 const AGAIN_MIN: Duration = Duration::from_millis(100);
 const AGAIN_MAX: Duration = Duration::from_secs(5);
-/// How often to delete old history, and how many runs to delete in one step.
-const RETENTION_EVERY: Duration = Duration::from_secs(60);
-const RETENTION_RUNS_MAX: u32 = 1_000;
 
 /// Writes one lane until shutdown.
 pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
@@ -97,42 +90,4 @@ async fn gather_while_busy(inner: &EngineState, shutdown: &Shutdown) {
         }
         shutdown.pause(GATHER).await;
     }
-}
-
-/// Deletes old history periodically.
-pub async fn cut_history(inner: Arc<EngineState>, config: EngineConfig, shutdown: Shutdown) {
-    let (mut next, mut pace) = (Instant::now() + RETENTION_EVERY, Pace::new(&inner, &shutdown));
-    while !shutdown.is_requested() {
-        // Every controller follows its clock, so that a new leader knows about a jump.
-        let now = inner.volatile.clocks.steady(&inner.clock);
-        // A restored server may have lower limits than its original. Until the resume, the operator can correct them.
-        if inner.may_write() && Instant::now() >= next && inner.shared.current().on_hold_since().is_none() {
-            next = Instant::now() + RETENTION_EVERY;
-            if let Err(error) = cut(&inner, &config, now).await {
-                log::warn!("can't delete old history: {error}");
-            }
-        }
-        pace.next(POLL * 10).await;
-    }
-}
-
-async fn cut(inner: &EngineState, config: &EngineConfig, now: UnixMs) -> anyhow::Result<()> {
-    let older_than = now - i64::from(config.history_days) * 86_400_000;
-    let retention = Retention { older_than: Some(older_than), runs_max: Some(config.history_runs), batch_max: RETENTION_RUNS_MAX };
-    let mut removed = 0;
-    loop {
-        let step = inner.volatile.database.note(inner.store.prune_runs(retention).await)?;
-        removed += step;
-        if step < u64::from(RETENTION_RUNS_MAX) {
-            break;
-        }
-        tokio::task::yield_now().await;
-    }
-    if inner.shared.current().marks_before(older_than).next().is_some() {
-        inner.proposer.propose(vec![Command::Calendar(CalendarCommand::Forget { before: older_than })]).await?;
-    }
-    if removed > 0 {
-        log::info!("history: deleted {removed} runs above the limits of {} days and {} runs", config.history_days, config.history_runs);
-    }
-    Ok(())
 }

@@ -21,7 +21,7 @@ use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, Paus
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{JobFilter, JobPage};
 
-use super::reads::in_turn;
+use super::reads::for_reader;
 
 /// How long a search waits until the database has the newest changes.
 const RECORD_WAIT: Duration = Duration::from_millis(300);
@@ -89,9 +89,7 @@ impl JobsApi for EngineHandle {
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
         }
         let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
-        let _one_at_a_time = self.inner.reads.searches.acquire().await;
-        let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
-        searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
+        for_reader(self.inner.reads.searches(), move || search::jobs(&ledger, &filter, after, limit_rows)).await
     }
 
     async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
@@ -140,7 +138,7 @@ impl JobsApi for EngineHandle {
             usual.extend(page);
         }
         let (ledger, workers) = (self.inner.shared.ledger(), self.workers());
-        Ok(in_turn(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await)
+        for_reader(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await
     }
 
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {

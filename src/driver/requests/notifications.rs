@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::notify::{self, Delivered, Progress, Setback};
-use crate::state::shared::{EngineHandle, EngineState};
+use crate::state::shared::{EngineHandle, EngineState, Unreached};
 use chrono_flow_engine::api::{EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
 use chrono_flow_engine::query::namers::NamerIndex;
 use chrono_flow_engine::query::recorded::ON_HOLD;
@@ -182,7 +182,11 @@ pub async fn watch(inner: &EngineState) {
     loop {
         let (began, applied) = (Instant::now(), inner.shared.current().applied());
         if seen.replace(applied) != Some(applied) {
-            let look = move |ledger: &Ledger| (index.unreached(ledger), index);
+            let look = move |ledger: &Ledger| {
+                let unreached = index.unreached(ledger);
+                let by = unreached.iter().map(|(target, _)| (target.clone(), index.refused_by(ledger, target))).collect();
+                (Unreached { reasons: unreached, by }, index)
+            };
             let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
             index = updated;
             *inner.trouble_facts.unreached.locked() = unreached;

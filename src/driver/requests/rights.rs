@@ -37,6 +37,10 @@ impl RightsApi for EngineHandle {
         Ok(self.inner.shared.current().token(id))
     }
 
+    fn note_token_use(&self, id: &str, token: &Token) {
+        self.inner.note_token_use(id, token);
+    }
+
     fn tokens(&self) -> Vec<(String, Token)> {
         self.inner.shared.current().tokens().map(|(id, token)| (id.to_owned(), token)).collect()
     }

@@ -175,6 +175,7 @@ impl EngineHandle {
             version: None,
             git_commit: None,
             level: None,
+            findings: Vec::new(),
         };
         let grant = self.grant(*session, heartbeat).await?;
         self.check_kept(&kept)?;

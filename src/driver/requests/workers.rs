@@ -16,6 +16,7 @@ use chrono_flow_model::rights::invitation;
 use chrono_flow_model::settings::{DRAINED, INVITATION, INVITED_WORKER, REFUSED, REVOKED, WORKER_LABELS};
 use chrono_flow_model::worker::{LabelChange, OWN_WORKER, RefusalCause};
 use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo, limits};
+use chrono_flow_platform::tls::authority::Authority;
 use chrono_flow_rpc::offers::Standing;
 use chrono_flow_rpc::services::wire::{OpenSession, Refusal};
 
@@ -69,7 +70,9 @@ impl WorkersApi for EngineHandle {
     }
 
     async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
-        if !self.workers().iter().any(|known| known.id == worker) {
+        // An invited worker is still known when its session is long gone.
+        let is_invited = self.inner.shared.current().invited_worker(&worker).is_some_and(|invited| invited.key.is_some());
+        if !is_invited && !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
         }
         let name = worker.0.clone();
@@ -90,11 +93,16 @@ impl WorkersApi for EngineHandle {
     }
 
     /// The text of the invitation is not stored.
-    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
+    async fn invite_worker(&self, mut invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
         let now = self.checked_now().await?;
         let authority = self.inner.authority().map_err(|why| EngineError::Conflict(why.into()))?;
         if self.inner.peers.own_address().is_some() && *invitation.worker == *OWN_WORKER {
             return Err(EngineError::Conflict(format!("`{OWN_WORKER}` is the name of this server's own worker. Choose another name")));
+        }
+        match self.inner.needs_stays() {
+            Ok(()) => invitation.authority = Some(hex::encode(authority).into()),
+            Err(error) if invitation.stay.is_some() => return Err(error),
+            Err(_) => {}
         }
         let mut random = [0; invitation::SECRET_BYTES];
         let unwritable = |error: &dyn std::fmt::Display| EngineError::Conflict(format!("can't create the invitation: {error}"));
@@ -122,12 +130,39 @@ impl WorkersApi for EngineHandle {
         self.inner.shared.current().invitations_with_workers()
     }
 
-    /// Revokes a worker and its invitation, and deletes the other invitations for its name.
+    fn authorities(&self) -> Vec<String> {
+        let secret = self.inner.peers.secret().filter(|_| self.inner.authority().is_ok());
+        let secrets = secret.iter().flat_map(|secret| [secret.bytes()].into_iter().chain(secret.old()));
+        secrets.map(|secret| hex::encode(Authority::of_nodes(secret).key())).collect()
+    }
+
+    async fn revoke_only_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        self.inner.needs_stays()?;
+        if worker.0.ends_with('*') {
+            return Err(EngineError::Conflict(format!("`{worker}` names an invitation. To keep it, name one of its workers")));
+        }
+        self.revoke(worker, SharedInvitation::Keep, requester).await
+    }
+
     async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        self.revoke(worker, SharedInvitation::Revoke, requester).await
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum SharedInvitation {
+    Keep,
+    Revoke,
+}
+
+impl EngineHandle {
+    /// Revokes a worker, and deletes the invitations for its name.
+    async fn revoke(&self, worker: WorkerId, shared: SharedInvitation, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.inner.shared.ledger();
         let invited = ledger.invited_worker(&worker);
         let is_void = |(hash, invitation): &(&str, Invitation)| {
-            *invitation.worker == *worker.0 || invited.as_ref().is_some_and(|invited| *invited.invitation == **hash)
+            let has_joined_by_it = invited.as_ref().is_some_and(|invited| *invited.invitation == **hash);
+            *invitation.worker == *worker.0 || has_joined_by_it && shared == SharedInvitation::Revoke
         };
         let hashes: Vec<&str> = ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| hash).collect();
         let mut commands: Vec<Command> = hashes.iter().map(|hash| self.inner.unset(INVITATION, hash)).collect();
@@ -159,6 +194,11 @@ impl WorkersApi for EngineHandle {
 impl EngineState {
     pub fn workers(&self, ledger: &Ledger) -> Vec<WorkerInfo> {
         self.volatile.workers.list_with_refused(ledger, self.is_led(), self.clock.wall(), self.clock.boot_ms())
+    }
+
+    fn needs_stays(&self) -> Result<(), EngineError> {
+        let is_enough = self.shared.current().level() >= level::STAYS;
+        is_enough.then_some(()).ok_or_else(|| EngineError::Conflict("this needs a newer version on all controllers. Upgrade them".into()))
     }
 
     /// The key that an invitation names, or the reason why this server can't invite workers.
@@ -242,7 +282,11 @@ impl EngineHandle {
     /// Checks whether a worker may connect. `key` identifies an invited worker.
     pub fn check_worker(&self, worker: &WorkerId, key: Option<&str>) -> Result<(), Refusal> {
         self.inner.admits_workers()?;
-        if self.is_welcome(worker, key) { Ok(()) } else { Err(self.refuse(worker, &RefusalCause::NoInvitation)) }
+        if self.is_welcome(worker, key) {
+            return Ok(());
+        }
+        let is_replaced = self.inner.shared.current().invited_worker(worker).is_some_and(|invited| invited.key.is_some());
+        Err(self.refuse(worker, if is_replaced { &RefusalCause::Replaced } else { &RefusalCause::NoInvitation }))
     }
 
     /// An invited worker may have only the labels in its invitation, and only its own runs.

@@ -7,6 +7,8 @@ use tokio::sync::{Notify, watch};
 
 use chrono_flow_consensus::{StateMachine, Status};
 use chrono_flow_ledger::{Begin, Effect, Ledger, Reply, SnapshotError, decode_entry};
+use chrono_flow_model::NodeId;
+use chrono_flow_model::settings::OLD_ADDRESSES;
 use chrono_flow_platform::os::lock::Locked;
 
 /// Maximum number of effects to keep for the driver, plus one for each job. If there are more, it must rebuild its index.
@@ -150,6 +152,11 @@ impl StateMachine for Machine {
         self.effects.clear();
         self.must_rebuild = true;
         Ok(())
+    }
+
+    fn is_old_address(&self, id: NodeId, address: &str) -> bool {
+        let has_any = self.ledger.settings_of(OLD_ADDRESSES.name).next().is_some();
+        has_any && self.ledger.value(OLD_ADDRESSES, &id.to_string()).is_some_and(|old| old.iter().any(|old| old == address))
     }
 
     fn publish(&mut self, status: &Status) {

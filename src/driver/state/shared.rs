@@ -1,6 +1,7 @@
 //! The settings and the state of the engine. The other files of the driver act on them.
 
-use std::sync::atomic::AtomicU64;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
@@ -19,6 +20,7 @@ use chrono_flow_ledger::Reply;
 use chrono_flow_model::ClusterId;
 use chrono_flow_model::level::level_max;
 use chrono_flow_platform::os::clock::Clock;
+use chrono_flow_platform::os::threads::is_for_requests;
 use chrono_flow_store::HistoryWriter;
 
 use super::job_health::JobHealth;
@@ -40,7 +42,18 @@ pub struct EngineConfig {
     pub settings: Settings,
     pub history_days: u32,
     pub history_runs: u64,
+    pub history: HistoryLimits,
     pub notify: notify::Settings,
+}
+
+/// The limits of the history beside its days and its runs. The default has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct HistoryLimits {
+    /// Each job keeps this many occurrences beyond the other limits.
+    pub occurrences_kept: u32,
+    /// `history_days` also applies to those.
+    pub are_days_strict: bool,
+    pub bytes_max: Option<u64>,
 }
 
 /// A handle of this node's engine. Clones share the engine.
@@ -74,10 +87,11 @@ pub struct EngineState {
 
 /// The limits and the caches of expensive reads.
 pub struct Reads {
-    /// Allows one search of the whole ledger at a time.
-    pub searches: Semaphore,
+    /// Each allows one search of the whole ledger at a time. The tasks of the engine never wait for requests.
+    searches_of_requests: Arc<Semaphore>,
+    searches_of_engine: Arc<Semaphore>,
     /// Allows one plan at a time. A plan can take seconds, so searches don't wait for it.
-    pub plans: Semaphore,
+    pub plans: Arc<Semaphore>,
     /// Has [`CREDENTIAL_LOOKUPS_MAX`] permits.
     pub credential_lookups: Semaphore,
     pub folder_counts: Mutex<FolderCounts>,
@@ -86,11 +100,18 @@ pub struct Reads {
     pub upcoming: Mutex<Upcoming>,
 }
 
+impl Reads {
+    pub fn searches(&self) -> &Arc<Semaphore> {
+        if is_for_requests() { &self.searches_of_requests } else { &self.searches_of_engine }
+    }
+}
+
 impl Default for Reads {
     fn default() -> Reads {
         Reads {
-            searches: Semaphore::new(1),
-            plans: Semaphore::new(1),
+            searches_of_requests: Semaphore::new(1).into(),
+            searches_of_engine: Semaphore::new(1).into(),
+            plans: Semaphore::new(1).into(),
             credential_lookups: Semaphore::new(CREDENTIAL_LOOKUPS_MAX),
             folder_counts: Mutex::default(),
             sorted: Mutex::default(),
@@ -106,9 +127,20 @@ pub struct TroubleFacts {
     pub host: Mutex<HostFacts>,
     pub newer_zones: Mutex<Option<NewerZones>>,
     pub since: Mutex<Since>,
-    pub unexplained: AtomicU64,
-    /// The targets that rules name in vain, each with the reason.
-    pub unreached: Mutex<Vec<(String, String)>>,
+    /// The number of runs without a record, and the names of their jobs.
+    pub unexplained: Mutex<(u64, Vec<String>)>,
+    pub unreached: Mutex<Unreached>,
+    /// The ids of tokens that end soon, and whose use the ledger does not have yet.
+    pub used_tokens: Mutex<BTreeSet<String>>,
+    /// Whether `host` was set.
+    pub knows_host: AtomicBool,
+}
+
+/// The targets that rules name in vain.
+#[derive(Clone, Default)]
+pub struct Unreached {
+    pub reasons: Vec<(String, String)>,
+    pub by: BTreeMap<String, Vec<String>>,
 }
 
 impl EngineState {

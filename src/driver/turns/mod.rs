@@ -15,7 +15,7 @@ use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::core::{Core, Settings, WORKERS_COME_MS};
 use chrono_flow_engine::placement::Fleet;
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
-use chrono_flow_engine::timers;
+use chrono_flow_engine::{leases, timers, zone_rules};
 use chrono_flow_ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OccurrenceCommand, Reply, Skip, encode_entry};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -60,6 +60,8 @@ pub struct Turns {
     gather: Gather,
     /// The term in which this node has the licence.
     licence: Option<u64>,
+    /// The time zone data of this leader is not compared with that of the last one yet.
+    is_new_to_zones: bool,
     /// At the last look, the limit of unrecorded runs was reached.
     is_full: bool,
     /// The time of the last plan.
@@ -116,6 +118,7 @@ impl Turns {
             not_before_boot_ms: now.boot_ms,
             gather: Gather::default(),
             licence: None,
+            is_new_to_zones: true,
             is_full: false,
             planned_at: UnixMs::MIN,
             handed_over_at_boot_ms: None,
@@ -340,6 +343,7 @@ impl Turns {
         let licence = (self.status.first_own_applied && !self.volatile.database.is_shut_out()).then_some(self.status.term);
         let is_other = licence != self.licence;
         if is_other {
+            self.is_new_to_zones = true;
             self.core.take_over(&self.ledger);
             self.busy.clear();
             self.failing.clear();
@@ -420,6 +424,13 @@ impl Turns {
             self.queue.fill(&mut entry, false);
             return entry;
         }
+        if self.is_new_to_zones && self.ledger.has_begun() && self.ledger.half().is_none() {
+            entry.commands = zone_rules::change_over(&self.ledger, now.wall);
+            self.is_new_to_zones = !entry.commands.is_empty();
+            if self.is_new_to_zones {
+                return entry;
+            }
+        }
         if self.core.needs_fleet(&self.ledger, now.wall, self.queue.has_changes()) {
             self.view_fleet(now);
         }
@@ -428,7 +439,7 @@ impl Turns {
             self.queue.refuse_changes(&error);
         }
         entry.commands.extend(plan.first);
-        let lost = self.volatile.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max);
+        let mut lost = self.volatile.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max);
         let has_plans = !entry.commands.is_empty() || !plan.others.is_empty() || !lost.is_empty();
         if has_plans && is_gathering {
             check_size(self);
@@ -436,6 +447,7 @@ impl Turns {
         if has_plans || !is_gathering {
             self.queue.fill(&mut entry, plan.takes_changes);
         }
+        leases::spare_returned(&mut lost, &entry.commands);
         entry.commands.extend(plan.others.into_iter().chain(lost));
         entry
     }

@@ -22,8 +22,8 @@ pub struct State {
     /// The version of the database software.
     pub version: Option<String>,
     history: History,
-    /// The jobs that could not be imported.
-    pub left_out: Option<String>,
+    /// While output is dropped: the room that the disk needs to store it again.
+    pub needs_room: Option<u64>,
     pub settings: SettingsSeen,
 }
 
@@ -135,8 +135,20 @@ impl Database {
         !ledger.has_its_settings() && !self.lock().settings.is_blank
     }
 
-    pub fn set_left_out(&self, jobs: String) {
-        self.lock().left_out = Some(jobs);
+    /// Output of this size does not fit.
+    pub(crate) fn lacks_room(&self, bytes: u64) {
+        let needed = &mut self.lock().needs_room;
+        if needed.is_none() {
+            log::warn!("the disk of the database is nearly full, so the output of runs is no longer stored");
+        }
+        *needed = Some(bytes).max(*needed);
+    }
+
+    /// The room changes with each write, so the trouble ends only when the largest dropped output would fit twice.
+    pub(crate) fn has_room(&self, bytes: u64) {
+        if self.lock().needs_room.take_if(|needed| bytes / 2 >= *needed).is_some() {
+            log::info!("the disk of the database has room for output again");
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub mod timeline;
 pub mod workers;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use clocks::Clocks;
 use database::Database;
@@ -23,6 +24,8 @@ pub struct VolatileState {
     pub runs: Runs,
     pub timeline: Timeline,
     pub database: Database,
+    /// Counts the turns of the main loop.
+    pub turns: AtomicU64,
     /// Held while a message starts a job, so that two messages never find the same job free.
     pub job_targets: tokio::sync::Mutex<()>,
 }
@@ -36,6 +39,7 @@ impl VolatileState {
             runs: Runs::default(),
             timeline: Timeline::default(),
             database: Database::default(),
+            turns: AtomicU64::default(),
             job_targets: tokio::sync::Mutex::default(),
         }
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
+use chrono_flow_engine::absence;
 use chrono_flow_engine::clock::{Reading, Source};
 use chrono_flow_engine::leases::{FRESH_MS, Leases, lease_ms, spared_beats};
 use chrono_flow_engine::placement::{Fleet, Health};
@@ -14,6 +15,8 @@ use chrono_flow_engine::staging::Staging;
 use chrono_flow_ledger::{Command, Ledger, Session};
 use chrono_flow_model::level::OF_OLDEST_WORKER;
 use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
+use chrono_flow_model::trouble::Finding;
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{RunId, SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::services::wire::Heartbeat;
@@ -22,6 +25,7 @@ use super::clocks::Clocks;
 
 /// The longest time that a returning worker gets no runs, because it has not reported its lost ones.
 const RESULTS_WAIT_MS: i64 = 5_000;
+const TIDY_EVERY_MS: i64 = 10_000;
 
 pub struct Workers {
     state: Mutex<State>,
@@ -34,8 +38,8 @@ pub struct Workers {
 struct State {
     leases: Leases,
     sessions: foldhash::HashMap<SessionId, Seen>,
-    /// Sessions that ended although their workers had not announced a stop.
-    vanished: BTreeSet<SessionId>,
+    /// When the notes of absent workers are next checked.
+    tidy_at_boot_ms: i64,
     stopping: BTreeSet<SessionId>,
     returning: BTreeMap<SessionId, Returning>,
     /// Refusals that the ledger does not have yet.
@@ -81,12 +85,7 @@ impl Workers {
         self.clocks.forget_worker(id);
         state.stopping.remove(&id);
         state.returning.remove(&id);
-        if state.sessions.remove(&id).and_then(|seen| seen.heartbeat).is_some_and(|heartbeat| !heartbeat.is_draining) {
-            state.vanished.insert(id);
-        }
-        if ledger.any_session(id).is_none() {
-            state.vanished.remove(&id);
-        }
+        state.sessions.remove(&id);
     }
 
     /// Gives a new session no runs until it has reported these lost ones. A late success makes a retry needless (PROTOCOL F3).
@@ -116,9 +115,6 @@ impl Workers {
     /// Notes a heartbeat. Returns false if the session is closed or about to be closed. Such a session gets no grant.
     pub fn seen(&self, session: SessionId, at: UnixMs, at_boot_ms: i64, heartbeat: Heartbeat, spared_beats: u32) -> bool {
         let mut state = self.lock();
-        if heartbeat.is_draining {
-            state.vanished.remove(&session);
-        }
         if !state.leases.heard_sparing(session, at_boot_ms, spared_beats) {
             return false;
         }
@@ -160,7 +156,14 @@ impl Workers {
 
     /// The commands for workers that are silent.
     pub fn plan_lost(&self, ledger: &Ledger, staging: &Staging, now: Reading, skew_ms_max: i64) -> Vec<Command> {
-        self.lock().leases.plan(ledger, staging, now, skew_ms_max)
+        let mut state = self.lock();
+        let mut commands = state.leases.plan(ledger, staging, now, skew_ms_max);
+        if commands.is_empty() && now.boot_ms >= state.tidy_at_boot_ms {
+            state.tidy_at_boot_ms = now.boot_ms + TIDY_EVERY_MS;
+            return absence::outdated_notes(ledger, now.wall);
+        }
+        commands.extend(absence::notes(ledger, &commands, &state.stopping, now.wall));
+        commands
     }
 
     /// The remaining time in which a guardian may keep runs of this worker (PROTOCOL D3).
@@ -264,7 +267,11 @@ impl Workers {
             }
             worker
         };
-        newest.into_values().map(describe).collect()
+        // A temporary worker that has left is shown only while runs wait for it.
+        let has_left = |session: &&Arc<Session>| {
+            session.ended_at.is_some() && ledger.stay_of(&session.worker) == Stay::Temporary && !assigned.contains_key(&session.worker)
+        };
+        newest.into_values().filter(|session| !has_left(session)).map(describe).collect()
     }
 
     /// Like `list`, with the refusals. A refused worker may never have had a session.
@@ -288,20 +295,22 @@ impl Workers {
         workers
     }
 
-    /// Workers that stopped in order, as far as this controller knows.
-    pub fn stopped(&self, ledger: &Ledger) -> BTreeSet<WorkerId> {
-        let mut ended: BTreeMap<SessionId, &WorkerId> = {
-            let state = self.lock();
-            let in_order = ledger.ended_sessions().filter(|session| !state.vanished.contains(&session.id));
-            in_order.map(|session| (session.id, &session.worker)).collect()
-        };
-        if !ended.is_empty() {
-            for assigned in ledger.open_runs().filter_map(|run| run.assigned.as_ref()) {
-                ended.remove(&assigned.session);
-            }
-        }
-        ended.into_values().cloned().collect()
+    /// What the workers have found wrong with their machines.
+    pub(crate) fn findings(&self) -> Vec<(WorkerId, Finding)> {
+        let state = self.lock();
+        let heartbeats = state.sessions.values().filter_map(|seen| seen.heartbeat.as_ref());
+        let mut all = Vec::from_iter(heartbeats.flat_map(|beat| beat.findings.iter().map(|it| (beat.worker.clone(), it.clone()))));
+        all.sort_by(|(one, _), (other, _)| one.cmp(other));
+        all
     }
+}
+
+/// The workers without an open session: since when each is away if it is missed, and None if it is not.
+pub fn absent(ledger: &Ledger, now: UnixMs) -> BTreeMap<WorkerId, Option<UnixMs>> {
+    let assigned = LazyCell::new(|| assigned_runs(ledger));
+    let since =
+        |session: &Session| session.ended_at.filter(|_| absence::is_missed(ledger, session, assigned.contains_key(&session.worker), now));
+    ledger.ended_sessions().map(|session| (session.worker.clone(), since(session))).collect()
 }
 
 /// Counts the open runs of each worker.
@@ -345,6 +354,7 @@ impl State {
             labels: session.labels.clone(),
             changed_labels: ledger.label_overrides(&session.worker).into_keys().collect(),
             invited: invited.is_some() && revoked.is_none(),
+            stay: if invited.is_some() { ledger.stay_of(&session.worker) } else { Stay::Expiring },
             folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
             slots: session.slots,
             running: heartbeat.map_or(0, |heartbeat| heartbeat.running),

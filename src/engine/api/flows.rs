@@ -63,8 +63,6 @@ pub enum Relation<'a> {
     UpTo(&'a [&'a str]),
     /// The ancestors of this job in open flows, which keep the edges that they began with.
     EarlierInOpenFlows(JobId),
-    /// The jobs that name a deleted job in `after` or `needs`.
-    Orphans,
 }
 
 fn unsupported<T>() -> Result<T, EngineError> {

@@ -11,6 +11,8 @@ use super::requester::Requester;
 pub trait RightsApi: Send + Sync + 'static {
     /// A token or session, even if it has expired. Fails without a leader, because the token may have been revoked.
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError>;
+    /// Somebody has shown this token with its secret.
+    fn note_token_use(&self, _id: &str, _token: &Token) {}
     /// All tokens and sessions, by id.
     fn tokens(&self) -> Vec<(String, Token)>;
     /// Stores a token. None revokes it.

@@ -24,6 +24,14 @@ pub trait WorkersApi: Send + Sync + 'static {
     async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError>;
     /// All invitations, with the workers that have joined by them. They don't contain the secrets.
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)>;
-    /// Revokes an invited worker. It can be invited again.
+    /// The keys of the authorities whose invitations work, in hexadecimal. Empty: unknown.
+    fn authorities(&self) -> Vec<String> {
+        Vec::new()
+    }
+    /// Like `revoke_worker`, but other workers can still join by the invitation that they share with this one.
+    async fn revoke_only_worker(&self, _worker: WorkerId, _requester: Requester) -> Result<(), EngineError> {
+        Err(EngineError::NoSuchWorker)
+    }
+    /// Revokes an invited worker and its invitation. It can be invited again.
     async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 }

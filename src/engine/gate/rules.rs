@@ -9,6 +9,7 @@ use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES};
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 use super::gaps::{Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, is_patient, last_places, slot_limits};
@@ -184,13 +185,14 @@ impl<'a> Pass<'a> {
     }
 
     fn check_forgotten_worker(&self, demand: &Demand, supply: Supply) -> Check {
-        let mut sessions = self.ledger.sessions().chain(self.ledger.ended_sessions());
-        match demand.worker {
-            Some(worker) if supply == Supply::Nobody && !sessions.any(|session| session.worker == *worker) => {
-                Break(Ruling::Skip(Reason::Drained, format!("the worker {worker} was forgotten")))
-            }
-            _ => Continue(()),
-        }
+        let Some(worker) = demand.worker.filter(|_| supply == Supply::Nobody) else { return Continue(()) };
+        let session = self.ledger.sessions().chain(self.ledger.ended_sessions()).find(|session| session.worker == *worker);
+        let why = match (self.ledger.stay_of(worker), session) {
+            (Stay::Temporary, session) if session.is_none_or(|session| session.ended_at.is_some()) => "has left",
+            (Stay::Expiring, None) => "was forgotten",
+            _ => return Continue(()),
+        };
+        Break(Ruling::Skip(Reason::Drained, format!("the worker {worker} {why}")))
     }
 
     /// A run needs room in all its locks at one worker. The first in line reserves them, so that later runs can't starve it (PROTOCOL I7).

@@ -37,6 +37,19 @@ impl NamerIndex {
         names.into_iter().filter_map(unreached).collect()
     }
 
+    /// The names of the jobs, and of the folders with a slash at their end, whose messages this target does not take.
+    pub fn refused_by(&self, ledger: &Ledger, name: &str) -> Vec<String> {
+        let target = ledger.target(name);
+        let namers = rules(ledger).remove(name).into_iter().flatten().chain(self.jobs_naming(ledger, name));
+        let refused = namers.filter(|namer| target.as_ref().is_none_or(|target| !target.serves(namer)));
+        let named = |namer| match namer {
+            Namer::Job(name) => Some(name.to_string()),
+            Namer::Folder(path) => Some(format!("{path}/")),
+            Namer::AllJobs | Namer::Cluster => None,
+        };
+        refused.filter_map(named).collect()
+    }
+
     fn jobs_naming(&self, ledger: &Ledger, target: &str) -> impl Iterator<Item = Namer> {
         let jobs = self.jobs.get(target).into_iter().flatten().filter_map(|id| ledger.packed_job(*id));
         jobs.map(|job| Namer::Job(job.head().name.into()))

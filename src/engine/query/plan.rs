@@ -170,6 +170,7 @@ fn peaks(load: &Load) -> Vec<usize> {
 fn peak(ledger: &Ledger, load: &Load, now: UnixMs, place: usize, at: UnixMs) -> Peak {
     let (mut jobs, mut names, mut fixed, mut schedule) = (0, Vec::new(), 0u32, String::new());
     for packed in ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled) {
+        chrono_flow_model::budget::spend();
         let Some((job, fires, after)) = coming(ledger, packed, now) else { continue };
         if fires.next_after(after.max(at - 1)).is_none_or(|next| next >= at + MINUTE_MS) {
             continue;

@@ -45,6 +45,7 @@ pub fn jobs(ledger: &Ledger, filter: &JobFilter, after: JobId, limit: usize) -> 
     let (mut list, mut bytes) = (JobList::default(), 0);
     let accepts = filter.matcher();
     for packed in ledger.jobs_after(JobId(i64::MIN)) {
+        chrono_flow_model::budget::spend();
         let head = packed.head();
         if !accepts(head.name, head.is_enabled) || !filter.labels.is_empty() && !filter.accepts_labels(&packed.unpack().spec) {
             continue;

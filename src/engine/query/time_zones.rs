@@ -8,8 +8,6 @@ use chrono_flow_model::{JobId, UnixMs};
 
 /// The check looks 90 days ahead, which is time enough for an upgrade.
 const AHEAD_MS: i64 = 90 * 86_400_000;
-/// The trouble names at most this many jobs.
-const NAMED_MAX: usize = 5;
 
 /// The effect of newer time zone data on the jobs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,14 +16,12 @@ pub struct NewerZones {
     /// The first instant at which a job fires by only one of the two versions.
     pub first: UnixMs,
     pub zones: BTreeSet<String>,
-    /// The names of the first jobs, and the number of the others.
     pub jobs: Vec<String>,
-    pub more: usize,
 }
 
 /// None if all jobs fire at the same times with `version`. `file_of` returns the TZif file of a zone in that version.
 pub fn compare(ledger: &Ledger, now: UnixMs, version: ZoneDataVersion, file_of: impl Fn(&str) -> Option<Vec<u8>>) -> Option<NewerZones> {
-    let mut found = NewerZones { version, first: UnixMs::MAX, zones: BTreeSet::new(), jobs: Vec::new(), more: 0 };
+    let mut found = NewerZones { version, first: UnixMs::MAX, zones: BTreeSet::new(), jobs: Vec::new() };
     let (mut rules, mut differences) = (BTreeMap::new(), BTreeMap::new());
     for job in ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled).map(|job| job.unpack()) {
         let (Some(text), zone) = (&job.spec.schedule, &*job.spec.time_zone) else { continue };
@@ -41,11 +37,7 @@ pub fn compare(ledger: &Ledger, now: UnixMs, version: ZoneDataVersion, file_of: 
         let Some(first) = first.filter(is_active) else { continue };
         found.first = found.first.min(first);
         found.zones.insert(zone.to_owned());
-        if found.jobs.len() < NAMED_MAX {
-            found.jobs.push(job.spec.name.to_string());
-        } else {
-            found.more += 1;
-        }
+        found.jobs.push(job.spec.name.to_string());
     }
     (!found.jobs.is_empty()).then_some(found)
 }

@@ -23,6 +23,8 @@ const ESTABLISHED: u8 = 1;
 const HEAD_BYTES: usize = 16;
 const QUESTION_BYTES: usize = 56;
 const ANSWER_BYTES: usize = 72;
+const NEEDS: &str =
+    "It needs the modules inet_diag and tcp_diag, and the server needs AF_NETLINK. To create a first token, use --http-open";
 /// The uid of users that a namespace does not know (`/proc/sys/kernel/overflowuid`).
 const UNKNOWN_UID: u32 = 65_534;
 
@@ -46,9 +48,22 @@ impl Peer {
             _ => true,
         };
         // If the kernel does not answer, the caller needs a token.
-        let is_own_user = may_be_trusted && matches!(owner(client, server), Ok(Some(uid)) if uid == own);
+        let owner = may_be_trusted.then(|| owner(client, server));
+        let is_own_user = matches!(owner, Some(Ok(Some(uid))) if uid == own);
+        // A client that has already left has no owner either, so the kernel is asked about the server's own end.
+        if matches!(owner, Some(Err(_) | Ok(None))) && client.ip().to_canonical().is_loopback() && !knows_sockets(stream) {
+            static SAID: std::sync::Once = std::sync::Once::new();
+            SAID.call_once(|| log::warn!("the kernel does not say who calls the API, so local callers need a token. {NEEDS}"));
+        }
         Ok(Peer { address: client.ip().to_canonical(), is_own_user })
     }
+}
+
+fn knows_sockets(stream: &TcpStream) -> bool {
+    let Ok((own, other)) = stream.local_addr().and_then(|own| Ok((own, stream.peer_addr()?))) else { return true };
+    let is_open =
+        matches!(rustix::net::recv(stream, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT), Ok((1, _)) | Err(rustix::io::Errno::AGAIN));
+    !is_open || matches!(owner(own, other), Ok(Some(_)))
 }
 
 /// Whether this process sees all users: it is in no user namespace, or in one with all of them. Then `nobody` is a normal user.

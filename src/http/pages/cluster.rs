@@ -13,7 +13,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::cluster::{NewInvitation, NewMember};
 use chrono_flow_model::input::words;
 use chrono_flow_model::{NodeId, WorkerId};
-use chrono_flow_ui::pages::cluster::invite::{InvitePage, invite};
+use chrono_flow_ui::pages::cluster::invite::{InvitePage, invite, revoke_shared};
 use chrono_flow_ui::{self as ui, Question};
 
 use super::pairs::named_values;
@@ -36,8 +36,8 @@ pub async fn invitations(context: Arc<Context>, request: Request) -> Answer {
 }
 
 fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&str, &str, &[String])>) -> Answer {
-    let (visit, mut invitations) = (Visit::of(context, &request.headers), context.engine.invitations());
-    invitations.sort_by_key(|(invitation, _)| (invitation.worker.clone(), invitation.expires_at));
+    let visit = Visit::of(context, &request.headers);
+    let invitations = invitations::listed(context);
     let page = InvitePage { refusal: context.engine.cluster().no_invitations, invitations: &invitations, made };
     visit.show("cluster", "Invite a worker", &invite(&page, &visit.clock))
 }
@@ -47,7 +47,7 @@ pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answe
     let form = request.form()?;
     let labels = named_values(form, "labels")?;
     let mut wish = Map::from_iter([("labels".into(), labels.into()), ("folders".into(), words::list(form.text("folders")).collect())]);
-    for name in ["uses", "expires_at"].into_iter().filter(|name| !form.text(name).is_empty()) {
+    for name in ["uses", "expires_at", "stay"].into_iter().filter(|name| !form.text(name).is_empty()) {
         wish.insert(name.into(), form.text(name).into());
     }
     let wish: NewInvitation = json::read(wish, &context.present())?;
@@ -82,6 +82,9 @@ pub async fn confirm_revoking(context: Arc<Context>, request: Request) -> Answer
     let worker = request.query.one("worker")?.unwrap_or_default().to_owned();
     let has_joined = context.engine.invitations().iter().flat_map(|(_, joined)| joined).any(|known| known.0 == worker);
     let is_member = has_joined || context.engine.workers().iter().any(|known| known.id.0 == worker && known.invited);
+    if let Some(shared) = invitations::listed(&context).iter().find(|invitation| invitation.is_shared_by(&worker)) {
+        return Visit::of(&context, &request.headers).show("cluster", "Revoke", &revoke_shared(&worker, &shared.worker));
+    }
     let (title, text) = match is_member {
         true => (
             format!("Remove {worker} from the cluster?"),
@@ -191,6 +194,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         "drain" => engine.drain_worker(worker(), true, requester).await?,
         "undrain" => engine.drain_worker(worker(), false, requester).await?,
         "forget" => engine.forget_worker(worker(), requester).await?,
+        "revoke_only" => engine.revoke_only_worker(worker(), requester).await?,
         "revoke" => {
             engine.revoke_worker(worker(), requester).await?;
             return Ok(reply::redirect(INVITE_PAGE));

@@ -26,7 +26,7 @@ use crate::routes::route::Route;
 use chrono_flow_platform::telemetry::metrics;
 
 use super::admit::{admit, request};
-use super::{forms, memory, prefix};
+use super::{forms, memory, prefix, work};
 
 /// How much of a path the log shows.
 const PATH_TOLD_MAX: usize = 200;
@@ -120,6 +120,7 @@ async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'stat
     let answer = match refusal {
         Some(problem) => forms::turn_away(context.clone(), request, action(), problem).boxed(),
         None if is_form => forms::receive(context.clone(), route, request, action()).boxed(),
+        None if work::only_reads(route) => work::within_budget((route.handler)(context.clone(), request)).boxed(),
         None => (route.handler)(context.clone(), request),
     };
     memory::answer(context, bytes, answer).await

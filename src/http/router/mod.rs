@@ -2,7 +2,7 @@
 //!
 //! - `filter` takes the request from warp. `dispatch` has its steps. `admit` checks the role of the caller.
 //! - `forms` reads the forms of pages, and shows them again after an error. `prefix` serves everything under a path.
-//! - `memory` limits large responses. `revocation` ends long ones when their token is revoked.
+//! - `memory` limits large responses. `revocation` ends long ones when their token is revoked. `work` limits that of readers.
 
 mod admit;
 mod dispatch;
@@ -11,5 +11,6 @@ mod forms;
 mod memory;
 pub mod prefix;
 mod revocation;
+mod work;
 
 pub use filter::filter;

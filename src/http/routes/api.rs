@@ -336,9 +336,10 @@ pub const ROUTES: &[Route] = &[
         "DELETE",
         "/workers/{worker}/invitation",
         ADMIN,
-        "Removes an invited worker from the cluster, and revokes its invitation.",
+        "Removes an invited worker from the cluster, and revokes its invitation, also one that other workers share.",
         by!(invitations::revoke),
     )
+    .takes(&["keep_invitation"])
     .answers(&[(204, Content::None)])
     .fails(&[404, 409]),
     // Not below `/workers/`, where `invitations` can be the name of a worker.

@@ -214,6 +214,9 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "from" => ("Skips this number of bytes.", json!({"type": "integer", "minimum": 0}), json!(0)),
         "follow" => ("Sends the output as server-sent events until the run ends.", json!({"type": "boolean"}), json!(false)),
         "output" => ("`false` leaves out the output of runs.", json!({"type": "boolean"}), json!(true)),
+        "keep_invitation" => {
+            ("Lets other machines still join by the invitation that they share with this worker.", json!({"type": "boolean"}), json!(false))
+        }
         "force" if pattern == "/jobs/{id}" => {
             ("Deletes the job even if others name it in `after` or `needs`.", json!({"type": "boolean"}), json!(false))
         }

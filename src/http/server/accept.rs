@@ -116,8 +116,13 @@ impl Server {
         let mut connections = JoinSet::new();
         let tls = self.certificate.as_ref().map(ShownCertificate::api_acceptor);
         let renewal = async { if let Some(certificate) = self.certificate { certificate.keep_current().await } else { pending().await } };
+        // A listener stays with the runtime that has bound it, which may be another one.
+        let listener = match self.listener.into_std().and_then(TcpListener::from_std) {
+            Ok(listener) => listener,
+            Err(error) => return log::error!("can't serve HTTP: {error}"),
+        };
         tokio::select! {
-            () = accept_loop(self.listener, tls, &context, &mut connections) => {}
+            () = accept_loop(listener, tls, &context, &mut connections) => {}
             () = renewal => {}
             () = shutdown => {}
         }

@@ -1,10 +1,12 @@
 //! Invitations and invited workers. Both are settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::level::STAYS;
 use chrono_flow_model::settings::{INVITATION, INVITED_WORKER};
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
 
 impl Ledger {
@@ -17,12 +19,13 @@ impl Ledger {
         self.settings_of(INVITATION.name).filter_map(|(hash, value)| Some((hash, serde_json::from_str(value).ok()?)))
     }
 
-    /// All invitations, with the workers that have joined by them and were not revoked.
+    /// All invitations, with the workers that have joined by them. Leaves out revoked workers, and temporary ones that have left.
     pub fn invitations_with_workers(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        let connected = BTreeSet::from_iter(self.sessions().map(|session| &session.worker));
         let mut joined: BTreeMap<Box<str>, Vec<WorkerId>> = BTreeMap::new();
-        for (name, value) in self.settings_of(INVITED_WORKER.name) {
-            if let Ok(InvitedWorker { key: Some(_), invitation, .. }) = serde_json::from_str(value) {
-                joined.entry(invitation).or_default().push(WorkerId(name.to_owned()));
+        for (worker, invited) in self.members_by_invitation() {
+            if invited.stay != Some(Stay::Temporary) || connected.contains(&worker) {
+                joined.entry(invited.invitation).or_default().push(worker);
             }
         }
         self.invitations().map(|(hash, invitation)| (invitation, joined.remove(hash).unwrap_or_default())).collect()
@@ -34,6 +37,39 @@ impl Ledger {
             return None;
         }
         self.value(INVITED_WORKER, &worker.0)
+    }
+
+    /// The invited workers that are not revoked.
+    #[doc(hidden)]
+    pub fn members_by_invitation(&self) -> impl Iterator<Item = (WorkerId, InvitedWorker)> {
+        let all = self.settings_of(INVITED_WORKER.name);
+        let all = all.filter_map(|(name, value)| Some((WorkerId(name.to_owned()), serde_json::from_str::<InvitedWorker>(value).ok()?)));
+        all.filter(|(_, invited)| invited.key.is_some())
+    }
+
+    /// What the absence of this worker means.
+    #[doc(hidden)]
+    pub fn stay_of(&self, worker: &WorkerId) -> Stay {
+        let Some(invited) = self.invited_worker(worker).filter(|invited| invited.key.is_some()) else { return Stay::Expiring };
+        // The invitation of a worker from before level 7 may be deleted by now. Those for one name expire first, so it was such a one.
+        invited.stay.unwrap_or_else(|| self.invitation(&invited.invitation).map_or(Stay::Permanent, |invitation| invitation.stay()))
+    }
+
+    /// The permanent workers that have had no session in this ledger, because they joined an earlier one.
+    #[doc(hidden)]
+    pub fn never_returned(&self) -> Vec<(WorkerId, InvitedWorker)> {
+        let is_missed = |invited: &InvitedWorker| invited.stay == Some(Stay::Permanent) && invited.joined_at < self.founded_at();
+        let mut missed = BTreeMap::from_iter(self.members_by_invitation().filter(|(_, invited)| is_missed(invited)));
+        self.sessions.values().for_each(|session| drop(missed.remove(&session.worker)));
+        missed.into_iter().collect()
+    }
+
+    /// Stores the stay of a worker that has joined before level 7, so that it outlasts its invitation and this ledger.
+    pub(super) fn settle_stay(&mut self, worker: &WorkerId) {
+        if let Some(invited) = self.invited_worker(worker).filter(|invited| invited.stay.is_none() && self.level() >= STAYS) {
+            let invited = InvitedWorker { stay: Some(self.stay_of(worker)), ..invited };
+            self.keep(INVITED_WORKER.name, &worker.0, serde_json::to_string(&invited).ok());
+        }
     }
 
     /// Whether this worker was revoked.
@@ -51,7 +87,10 @@ impl Ledger {
         if self.has_joined(hash, worker, key) {
             return Ok(invitation);
         }
-        if at >= invitation.expires_at {
+        // Whoever revoked this worker has kept the invitation for the others.
+        if self.invited_worker(worker).is_some_and(|invited| invited.key.is_none() && *invited.invitation == *hash) {
+            Err(NotInvited::Unknown)
+        } else if at >= invitation.expires_at {
             Err(NotInvited::Expired)
         } else if invitation.uses_left == 0 {
             Err(NotInvited::UsedUp)
@@ -72,8 +111,11 @@ impl Ledger {
             return Reply::Done;
         }
         invitation.uses_left = invitation.uses_left.saturating_sub(1);
+        let has_stays = self.level() >= STAYS;
+        invitation.first_used_at = invitation.first_used_at.or(has_stays.then_some(at));
         self.keep(INVITATION.name, &hash, serde_json::to_string(&invitation).ok());
-        let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at };
+        let stay = has_stays.then(|| invitation.stay());
+        let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at, stay };
         self.keep(INVITED_WORKER.name, &worker.0, serde_json::to_string(&invited).ok());
         Reply::Done
     }
@@ -82,12 +124,11 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chrono_flow_model::WorkerLimits;
 
     #[test]
     fn an_invitation_lists_the_workers_that_joined_by_it_and_were_not_revoked() {
         let mut ledger = Ledger::default();
-        let invitation = Invitation { worker: "w-*".into(), limits: WorkerLimits::default(), uses_left: 3, expires_at: UnixMs(9) };
+        let invitation = Invitation { worker: "w-*".into(), uses_left: 3, expires_at: UnixMs(9), ..Invitation::default() };
         ledger.keep(INVITATION.name, "hash", serde_json::to_string(&invitation).ok());
         let (one, other) = (WorkerId("w-1".into()), WorkerId("w-2".into()));
         for worker in [&one, &other] {

@@ -8,6 +8,7 @@
 //!   keeps the newest one for each job instead.
 //! - Jobs without a notification rule use no memory here.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -19,6 +20,8 @@ use crate::packed::PackedJob;
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::notifications::cluster::bundled;
+use chrono_flow_model::notifications::health::is_failure_of;
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
@@ -135,6 +138,7 @@ impl Ledger {
                 runs.into_iter().for_each(|(run, event, started_at)| self.tell_open(at, run, event, started_at));
             }
             NotificationUpdate::Cluster { at, troubles } => self.tell_cluster(at, troubles),
+            NotificationUpdate::ClusterAlarms { at, troubles, given_up } => self.change_alarms(at, troubles, &given_up),
             NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.notifications.seal(number, level)),
             NotificationUpdate::Arrived { messages } => {
                 for message in self.take_messages(&messages) {
@@ -187,10 +191,38 @@ impl Ledger {
             }
             for target in self.announcements().cluster_to {
                 // A target can't be told that it fails. Below this level, other members would get a different ledger.
-                if self.level() >= 4 && chrono_flow_model::notifications::health::is_failure_of(&trouble.code, &target) {
+                if self.level() >= 4 && is_failure_of(&trouble.code, &target) {
                     continue;
                 }
                 self.add(target, at, About::Cluster { trouble: trouble.clone(), is_over }, false);
+            }
+        }
+    }
+
+    /// Like `tell_cluster`, with one message for many alike, and with no recovery for the alarms in `given_up`.
+    fn change_alarms(&mut self, at: UnixMs, troubles: Vec<ClusterTrouble>, given_up: &[Box<str>]) {
+        let alarms = &mut self.notifications.cluster;
+        let codes = BTreeSet::from_iter(troubles.iter().map(|trouble| &*trouble.code));
+        let kinds = BTreeSet::from_iter(troubles.iter().map(ClusterTrouble::kind));
+        let is_gone = |told: &&ClusterTrouble| if told.is_group() { !kinds.contains(told.kind()) } else { !codes.contains(&*told.code) };
+        let gone = Vec::from_iter(alarms.values().filter(is_gone).cloned());
+        let new = Vec::from_iter(troubles.iter().filter(|trouble| !alarms.contains_key(&trouble.code)).cloned());
+        let begun = bundled(&new);
+        gone.iter().for_each(|told| drop(alarms.remove(&told.code)));
+        alarms.extend(new.iter().chain(&begun).map(|trouble| (trouble.code.clone(), trouble.clone())));
+
+        let (groups, singles): (Vec<_>, Vec<_>) = gone.into_iter().partition(ClusterTrouble::is_group);
+        let (abandoned, over): (Vec<_>, Vec<_>) = singles.into_iter().partition(|told| given_up.contains(&told.code));
+        let resolved_groups = Vec::from_iter(groups.into_iter().filter(|group| abandoned.iter().all(|told| told.kind() != group.kind())));
+        let last_words = Vec::from_iter(bundled(&abandoned).into_iter().map(ClusterTrouble::given_up));
+        for target in self.announcements().cluster_to {
+            // An incident is resolved by its own code, whether that is of one alarm or of a group. One that is given up stays open.
+            let has_incidents = self.target(&target).is_some_and(|target| target.kind == TargetKind::Pagerduty);
+            let good = if has_incidents { [&over[..], &resolved_groups].concat() } else { bundled(&over) };
+            let bad = begun.iter().chain(last_words.iter().filter(|_| !has_incidents));
+            let news = bad.map(|trouble| (trouble, false)).chain(good.iter().map(|trouble| (trouble, true)));
+            for (trouble, is_over) in news.filter(|(trouble, _)| !is_failure_of(&trouble.code, &target)) {
+                self.add(target.clone(), at, About::Cluster { trouble: trouble.clone(), is_over }, false);
             }
         }
     }

@@ -50,6 +50,7 @@ impl Ledger {
         }
         let replaced: Vec<SessionId> = namesakes().map(|session| session.id).collect();
         self.forget_sessions(turn, &replaced);
+        self.settle_stay(&worker);
         let session = Session { id, worker, data_dir, address, labels, slots, opened_at: at, ended_at: None };
         self.sessions.insert(id, Arc::new(session));
         turn.touch(Effect::Session(id));
@@ -113,6 +114,7 @@ impl Ledger {
     /// unreachable.
     pub(super) fn end_session(&mut self, turn: &mut Turn, at: UnixMs, id: SessionId, unstarted_after: UnixMs) -> Reply {
         let Some(session) = self.session(id).cloned() else { return Reply::Refused };
+        self.settle_stay(&session.worker);
         self.sessions.insert(id, Arc::new(Session { ended_at: Some(at), ..Session::clone(&session) }));
         turn.touch(Effect::Session(id));
         for run in self.runs_of(id) {

@@ -487,6 +487,12 @@ pub enum NotificationUpdate {
         at: UnixMs,
         why: Box<str>,
     },
+    /// Level 7. Like `Cluster`. `given_up` has the codes of the ended alarms whose cause remains.
+    ClusterAlarms {
+        at: UnixMs,
+        troubles: Vec<ClusterTrouble>,
+        given_up: Vec<Box<str>>,
+    },
 }
 
 /// The two lanes to the database. A change never waits behind a backlog of runs (PROTOCOL F2).

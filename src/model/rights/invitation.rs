@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::folder::lies_in;
@@ -51,16 +52,38 @@ pub fn allow(folders: &[Box<str>], job: &str) -> bool {
 }
 
 /// An invitation in the ledger.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Invitation {
     /// The name of the worker. `*` at the end stands for all names that begin like that.
     pub worker: Box<str>,
     pub limits: WorkerLimits,
     pub uses_left: u32,
     pub expires_at: UnixMs,
+    /// None: it follows from the name. This field and the next ones are written from level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stay: Option<Stay>,
+    /// The key of the authority that its text names, in hexadecimal. It works as long as the cluster secret of that key does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authority: Option<Box<str>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_used_at: Option<UnixMs>,
 }
 
 impl Invitation {
+    /// Whether it is for all names with some beginning.
+    pub fn is_shared(&self) -> bool {
+        self.worker.ends_with(ANY_END)
+    }
+
+    /// The stay of its workers. One that was invited by its name is permanent.
+    pub fn stay(&self) -> Stay {
+        self.stay.unwrap_or(if self.is_shared() { Stay::Expiring } else { Stay::Permanent })
+    }
+
+    pub fn is_open(&self, now: UnixMs) -> bool {
+        self.uses_left > 0 && now < self.expires_at
+    }
+
     pub fn is_for(&self, worker: &WorkerId) -> bool {
         match self.worker.strip_suffix(ANY_END) {
             Some(begin) => worker.0.starts_with(begin),
@@ -78,6 +101,9 @@ pub struct InvitedWorker {
     /// The hash of its invitation.
     pub invitation: Box<str>,
     pub joined_at: UnixMs,
+    /// Copied from the invitation, from level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stay: Option<Stay>,
 }
 
 /// The reason why an invitation is refused.
@@ -182,6 +208,29 @@ fn number<const N: usize>(digits: &str) -> Option<[u8; N]> {
     Some(number)
 }
 
+/// What the absence of a worker means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Stay {
+    /// It is missed until somebody forgets it.
+    Permanent,
+    /// It leaves without an alarm.
+    Temporary,
+    /// It is missed for a day, and then given up.
+    #[default]
+    Expiring,
+}
+
+impl Stay {
+    pub fn name(self) -> &'static str {
+        match self {
+            Stay::Permanent => "permanent",
+            Stay::Temporary => "temporary",
+            Stay::Expiring => "expiring",
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,10 +281,8 @@ mod tests {
 
     #[test]
     fn a_star_matches_only_a_suffix_of_a_name() {
-        let is_for = |invited: &str, name: &str| {
-            let (worker, limits) = (invited.into(), WorkerLimits::default());
-            Invitation { worker, limits, uses_left: 1, expires_at: UnixMs(0) }.is_for(&WorkerId(name.into()))
-        };
+        let is_for =
+            |invited: &str, name: &str| Invitation { worker: invited.into(), ..Invitation::default() }.is_for(&WorkerId(name.into()));
         assert!(is_for("worker-7", "worker-7") && is_for("worker-*", "worker-7") && is_for("*", "x"));
         assert!(!is_for("worker-7", "worker-70") && !is_for("worker-*", "worker") && !is_for("worker-70", "worker-7"));
     }

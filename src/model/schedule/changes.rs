@@ -127,6 +127,33 @@ fn time(reading: i64, other: i64) -> String {
     Timestamp::from_second(reading).map(|at| at.strftime(form).to_string()).unwrap_or_default()
 }
 
+/// The offsets of a zone by the data of a leader. A later leader with other data compares them with its own. A format.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ZoneRules {
+    pub version: super::ZoneDataVersion,
+    /// The fires after this instant were decided by these rules.
+    pub since: UnixMs,
+    /// From each of these instants on, the offset in seconds. The last one lasts until `until`.
+    pub offsets: Vec<(UnixMs, i64)>,
+    pub until: UnixMs,
+}
+
+impl ZoneRules {
+    /// The rules of this program from `from` to `until`. None if it does not know the zone.
+    pub fn bundled(name: &str, since: UnixMs, from: UnixMs, until: UnixMs) -> Option<ZoneRules> {
+        let zone = Zone::named(name)?;
+        let starts = std::iter::successors(Some(second(from)), |at| Some(zone.stretch_at(*at).end)).take_while(|at| *at <= second(until));
+        let offsets = starts.map(|at| (UnixMs::from_secs(at), zone.stretch_at(at).offset)).collect();
+        Some(ZoneRules { version: super::ZoneDataVersion::BUNDLED, since, offsets, until })
+    }
+
+    /// By how much the clock of this program is ahead of these rules at an instant. 0 if that is unknown.
+    pub fn jump_ms(&self, name: &str, at: UnixMs) -> i64 {
+        let old = self.offsets.iter().rfind(|(from, _)| *from <= at).filter(|_| at <= self.until);
+        old.zip(Zone::named(name)).map_or(0, |((_, old), zone)| (zone.stretch_at(second(at)).offset - old) * 1000)
+    }
+}
+
 /// The rules of a zone in another version of the data, within a time span.
 pub struct OtherRules {
     zone: Zone,

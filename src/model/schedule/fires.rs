@@ -133,6 +133,17 @@ impl JobFires {
         }
     }
 
+    /// Whether any fire can have a twin `shift_ms` later.
+    pub(super) fn may_repeat(&self, shift_ms: i64) -> bool {
+        if let Source::Schedule(schedule) = &self.source { schedule.may_repeat(shift_ms) } else { true }
+    }
+
+    /// Whether this fire stands for a time of day, which comes once a day whatever the clock does.
+    #[doc(hidden)]
+    pub fn is_by_wall_clock(&self, fire: UnixMs) -> bool {
+        matches!(&self.source, Source::Schedule(schedule) if schedule.is_by_wall_clock(fire))
+    }
+
     pub(super) fn zone(&self) -> Option<&'static Zone> {
         if let Source::Schedule(schedule) = &self.source { Some(schedule.zone) } else { None }
     }

@@ -44,7 +44,7 @@ use crate::{Date, JobSpec, UnixMs};
 
 pub use calendar::{Agenda, Due, Entry};
 pub use changes::ClockChange;
-pub use changes::OtherRules;
+pub use changes::{OtherRules, ZoneRules};
 pub use describe::{days_in_words, in_words};
 pub use error::{Part, ScheduleError};
 pub use field::Field;
@@ -212,10 +212,27 @@ impl Schedule {
     fn repeats_until(&self, after: UnixMs, to: UnixMs, shift_ms: i64) -> UnixMs {
         self.parts().iter().fold(to, |to, part| {
             // One twin proves that the other day matches, unless it stands for times that the clock skipped on the day before.
-            let fires = std::iter::successors(part.next_after(after), |fire| part.next_after(*fire));
-            let alone = fires.take(2).find(|fire| *fire <= to && part.next_after(*fire + shift_ms - 1) != Some(*fire + shift_ms));
-            alone.map_or(to, |fire| fire - 1)
+            let alone_by = |other: &Schedule| {
+                let fires = std::iter::successors(part.next_after(after), |fire| part.next_after(*fire));
+                let alone = fires.take(2).find(|fire| *fire <= to && other.next_after(*fire + shift_ms - 1) != Some(*fire + shift_ms));
+                alone.map_or(to, |fire| fire - 1)
+            };
+            let own = alone_by(part);
+            if own == to { to } else { self.parts().iter().filter(|other| other.has_times_of(part)).map(alone_by).fold(own, UnixMs::max) }
         })
+    }
+
+    /// Whether this expression has all times of day of the other one.
+    fn has_times_of(&self, other: &Schedule) -> bool {
+        match (self.fires(), other.fires()) {
+            (Fires::Clock(own), Fires::Clock(other)) => own.calendar.has_times_of(other.calendar),
+            _ => false,
+        }
+    }
+
+    /// Whether any fire can have a twin `shift_ms` later.
+    fn may_repeat(&self, shift_ms: i64) -> bool {
+        if let Kind::Every(every) = &self.kind { shift_ms % (every.period_s() * 1000) == 0 } else { true }
     }
 
     /// The same schedule, in which `@every` also fires before its anchor.
@@ -229,6 +246,12 @@ impl Schedule {
             }
             _ => self,
         }
+    }
+
+    /// Whether this instant is a fire only because of its time of day. Intervals follow the elapsed time.
+    fn is_by_wall_clock(&self, at: UnixMs) -> bool {
+        let mut firing = self.parts().iter().filter(|part| part.next_after(at - 1) == Some(at));
+        firing.all(|part| matches!(part.kind, Kind::WallClock(_)))
     }
 
     /// The IANA name of the time zone, in the official spelling.

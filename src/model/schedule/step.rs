@@ -124,6 +124,10 @@ impl Calendar {
         if self.hours >> (minute / 60) & 1 == 1 && self.minutes >> (minute % 60) & 1 == 1 { self.seconds } else { 0 }
     }
 
+    pub(super) fn has_times_of(&self, other: &Calendar) -> bool {
+        other.hours & !self.hours == 0 && other.minutes & !self.minutes == 0 && other.seconds & !self.seconds == 0
+    }
+
     pub(super) fn has_day(&self, day: i64) -> bool {
         self.every_day || {
             // Asks the library about any matching minute of the day.

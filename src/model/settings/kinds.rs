@@ -5,6 +5,9 @@ use std::marker::PhantomData;
 use crate::level::{CALENDARS, FLOWS};
 use crate::notifications::health::Health;
 use crate::rights::folder_change;
+use crate::schedule::ZoneRules;
+use crate::trouble::Finding;
+use crate::worker::Absence;
 use crate::{
     AccessRule, Announcements, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Revision, Role, RunId, SkipOrder,
     Target, Token, Trigger, UnixMs,
@@ -115,6 +118,18 @@ kinds! {
     HEALTH: Health = "target health", level: 2, backup: Backup::Never, Server {}
     /// By worker: the engine's record of a refusal.
     REFUSED: str = "refused worker", level: 2, backup: Backup::Never, Server {}
+    /// By worker.
+    ABSENCE: Absence = "absent worker", level: 2, backup: Backup::Never, Server {}
+    /// By controller: the problems of its machine.
+    FINDINGS: Vec<Finding> = "findings of controller", level: 2, backup: Backup::Never, Server {}
+    /// By the id of a token that ends soon: when it was last used.
+    TOKEN_USED: UnixMs = "token used", level: 2, backup: Backup::Never, Server {}
+    /// By controller: its addresses before it was removed. They no longer count in `--cluster`.
+    OLD_ADDRESSES: Vec<String> = "old addresses", level: 2, backup: Backup::Never, Server {}
+    /// By time zone: the rules by which the leader decides.
+    ZONE_RULES: ZoneRules = "zone rules", level: 2, backup: Backup::Never, Server {}
+    /// The ids of the jobs that this ledger could not import. The key is empty.
+    UNREADABLE_JOBS: str = "unreadable jobs", level: 2, backup: Backup::Never, Server {}
     /// By the UUID of a data directory: for how many milliseconds commands outlive its worker.
     KEEPS_RUNS: u32 = "keeps_runs", level: 2, backup: Backup::Never, Server {}
     /// By number: a sealed record that waits for the database.

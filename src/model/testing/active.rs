@@ -27,12 +27,21 @@ pub fn set_bugs(bits: u128) {
     BUGS.set(bits);
 }
 
-/// Kills the process if the file of `CHRONO_FLOW_FAILPOINT` names this place.
-pub fn die_at(name: &str) {
+/// The file of `CHRONO_FLOW_FAILPOINT`, if it has this name.
+fn file_naming(name: &str) -> Option<&'static PathBuf> {
     static FILE: LazyLock<Option<PathBuf>> = LazyLock::new(|| variable("CHRONO_FLOW_FAILPOINT"));
-    let Some(file) = &*FILE else { return };
-    let is_named = std::fs::read_to_string(file).is_ok_and(|named| named.trim() == name);
-    if is_named && std::fs::remove_file(file).is_ok() {
+    FILE.as_ref().filter(|file| std::fs::read_to_string(file).is_ok_and(|named| named.trim() == name))
+}
+
+pub fn stall() {
+    while file_naming("stall").is_some() {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+}
+
+/// Kills the process if the file names this place.
+pub fn die_at(name: &str) {
+    if file_naming(name).is_some_and(|file| std::fs::remove_file(file).is_ok()) {
         log::error!("dies at {name}, as it was told to");
         while kill_process(getpid(), Signal::KILL).is_ok() {
             std::thread::yield_now();

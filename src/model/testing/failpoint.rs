@@ -57,3 +57,8 @@ pub fn pass(name: &str) {
     debug_assert!(!hooks::IS_ON || NAMES.contains(&name) || UPGRADE_NAMES.contains(&name), "{name}");
     hooks::die_at(name);
 }
+
+/// Blocks the thread for as long as the file says `stall`.
+pub fn stall() {
+    hooks::stall();
+}

@@ -15,3 +15,6 @@ pub fn bugs() -> u128 {
 pub fn set_bugs(_: u128) {}
 
 pub fn die_at(_: &str) {}
+
+#[inline(always)]
+pub fn stall() {}

@@ -28,7 +28,7 @@ use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 use crate::config::ControllerConfig;
-use crate::node::self_check::SelfCheck;
+use crate::node::self_check::{NodeFiles, SelfCheck};
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, take_data_dir};
 use crate::node::supervisor;
 use crate::upgrade;
@@ -43,6 +43,7 @@ use chrono_flow_model::{ClusterId, NodeId};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_platform::os::threads::RequestThreads;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
 use chrono_flow_rpc::auth::credentials::Credentials;
 use chrono_flow_rpc::auth::handshake::{Name, Service};
@@ -107,6 +108,7 @@ struct Running {
     /// The connections close when this is dropped.
     _links: PeerLinks,
     _watching: AbortOnDropHandle<((), ())>,
+    _stepping_down: AbortOnDropHandle<()>,
 }
 
 async fn serve(config: ControllerConfig) -> Result<()> {
@@ -122,6 +124,11 @@ async fn serve(config: ControllerConfig) -> Result<()> {
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),
         credentials: Some(credentials.clone()),
+        files: NodeFiles::new(
+            &config.rpc,
+            &config.cluster_secret,
+            &[&config.http.tls.key_file, &config.http.settings.oidc.client_secret_file, &config.database.password_file],
+        ),
     });
     let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
     let listener = Listener::bind(&config.rpc_listen, credentials.clone()).await?;
@@ -133,9 +140,10 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
     let gate = Arc::new(Gate::start().context("can't start a thread")?);
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());
+    let request_threads = RequestThreads::start().context("can't start the threads for requests")?;
     let api = {
         let (slot, store, stop_http) = (slot.clone(), store.clone(), stop_http.clone());
-        tokio::spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
+        request_threads.handle().spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let answer_peers = CancellationToken::new();
     let rpc = {
@@ -222,9 +230,11 @@ impl Surroundings {
         self.gate.open(node.clone(), workers.clone());
         let watching = futures::future::join(self.premises.clone().watch(engine.clone()), workers.tend());
         let watching = AbortOnDropHandle::new(tokio::spawn(watching));
+        // The thread of the peers goes on when those of the engine stand still.
+        let stepping_down = AbortOnDropHandle::new(self.gate.thread.spawn(engine.clone().step_down_if_stuck()));
         self.slot.fill(Arc::new(engine));
         give_back_memory();
-        Ok(Running { node, tasks, shutdown, _links: links, _watching: watching })
+        Ok(Running { node, tasks, shutdown, _links: links, _watching: watching, _stepping_down: stepping_down })
     }
 
     /// The directory is empty: founds the cluster together with the others, or joins the existing one (PROTOCOL G1).

@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use crate::config::{Execution, RpcConfig, SecretConfig, StandaloneConfig};
 use crate::node::controller::workers::WorkerGate;
-use crate::node::self_check::SelfCheck;
+use crate::node::self_check::{NodeFiles, SelfCheck};
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, take_data_dir};
 use crate::node::{greeting, own_secret, supervisor};
 use crate::upgrade;
@@ -37,8 +37,10 @@ use chrono_flow_http as http;
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{ClusterId, NodeId, WorkerId};
 use chrono_flow_platform::commit;
+use chrono_flow_platform::os::disk;
 use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_platform::os::threads::RequestThreads;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
 use chrono_flow_rpc::auth::handshake::{Name, Service};
 use chrono_flow_rpc::offers::Offers;
@@ -56,6 +58,7 @@ const RECORD_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: StandaloneConfig) -> Result<()> {
+    disk::spend_reserve(&config.data_dir);
     let Execution { run_as, user, setuid, .. } = &config.execution;
     let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
     block_on(serve(config, guardian))
@@ -69,11 +72,13 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let (credentials, renewal) = credentials(&RpcConfig::default(), &secret_file, cluster_secret(&secret_file)?, Name::Controller(NODE))?;
     let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
     let certificate = api_certificate(&config.http, None, "")?;
+    let other_secrets = [&config.http.tls.key_file, &config.http.settings.oidc.client_secret_file];
     let premises = Arc::new(SelfCheck {
         data_dir: data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),
         credentials: config.rpc_listen.is_some().then(|| credentials.clone()),
+        files: NodeFiles { has_reserve: true, ..NodeFiles::new(&RpcConfig::default(), &secret_file, &other_secrets) },
     });
     let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
     let (address, url) = (server.local_addr(), server.url());
@@ -126,9 +131,10 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     // Listens before the API says that it is ready, and to the end, so that a second signal right after the first is noticed.
     let mut signals = early_signals.unwrap_or_else(Signals::listen)?;
     let stop_http = Shutdown::default();
+    let request_threads = RequestThreads::start().context("can't start the threads for requests")?;
     let api = {
         let (slot, store, stop_http) = (Arc::new(EngineSlot::filled(Arc::new(engine.clone()))), store.clone(), stop_http.clone());
-        tokio::spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
+        request_threads.handle().spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let has_failed = || node.status().borrow().failed.is_some();
     wait_until_ready(&engine, &agent, has_failed).await;

@@ -23,6 +23,8 @@ use crate::node::setup::host_name;
 use chrono_flow_model::input::encoding;
 use chrono_flow_model::rights::invitation::{self, Directions};
 use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_platform::net::Proxies;
+use chrono_flow_platform::os::clock::wall_now;
 use chrono_flow_platform::os::files;
 use chrono_flow_platform::os::privacy;
 use chrono_flow_platform::tls::authority::{Certified, NodeKey, new_node_key};
@@ -47,7 +49,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(3_600);
 const ASK_TIMEOUT: Duration = Duration::from_secs(12);
 /// The longest pause between attempts to join, and between attempts to renew.
 const JOIN_PAUSE: Duration = Duration::from_millis(500);
-const RENEW_PAUSE: Duration = Duration::from_secs(60);
+const RENEW_PAUSE: Duration = Duration::from_secs(10);
 /// The same problem is logged again after this time.
 const SAID_EVERY: Duration = Duration::from_secs(30);
 const OTHER_CLUSTER: &str = "its data directory belongs to another cluster. Start it with this invitation and an empty --data-dir";
@@ -77,7 +79,10 @@ pub struct Membership {
     kept: Kept,
     /// The text of an invitation that is not accepted yet.
     invitation: Option<String>,
+    /// The text of an accepted one. The worker shows it again if its certificate no longer lets it in.
+    accepted: Option<String>,
     credentials: Arc<Credentials>,
+    proxy: Option<Proxies>,
 }
 
 enum Missed {
@@ -97,6 +102,7 @@ impl Membership {
         let kept = read(&dir.join(FILE))?;
         let directions = text.iter().flatten().find_map(|text| Directions::of(text));
         let worker = name(config, kept.as_ref(), directions.as_ref())?;
+        let accepted = text.as_ref().ok().cloned().flatten();
         let (kept, invitation) = match (text, kept) {
             (Ok(Some(text)), kept) => {
                 let parts = invitation::read(&text).context("this is not a valid invitation. Check that you have copied all of it")?;
@@ -134,7 +140,17 @@ impl Membership {
             "--controllers is missing, and the invitation of this worker does not name them. List all controllers: HOST:PORT,HOST:PORT",
         )?);
         let wants_labels = config.name.is_empty() || config.controllers.is_empty();
-        Ok(Some(Membership { dir: dir.clone(), controllers, wants_labels, cluster, kept, invitation, credentials }))
+        Ok(Some(Membership {
+            dir: dir.clone(),
+            controllers,
+            wants_labels,
+            cluster,
+            kept,
+            invitation,
+            accepted,
+            credentials,
+            proxy: proxy(config)?,
+        }))
     }
 
     pub(super) fn name(&self) -> WorkerId {
@@ -155,13 +171,13 @@ impl Membership {
         self.kept.write(&self.dir.join(NEW_FILE)).context("can't write to the data directory")?;
         let mut said: Option<(String, Instant)> = None;
         loop {
-            match self.ask(Some(invitation::short(&invitation))).await {
+            match self.ask(self.credentials.clone(), Some(invitation::short(&invitation))).await {
                 Ok(admitted) => {
                     let learnt =
                         Learnt { cluster: self.cluster, controllers: self.controllers.borrow().clone(), labels: admitted.labels.clone() };
                     learnt.write(&self.dir).context("can't write to the data directory")?;
                     self.take(admitted)?;
-                    log::info!("worker {} has joined the cluster. You can delete the invitation", self.kept.worker);
+                    log::info!("worker {} has joined the cluster. It needs the invitation only to join again", self.kept.worker);
                     return Ok(());
                 }
                 Err(Missed::Refused(why)) => bail!("worker {} can't join: {why}", self.kept.worker),
@@ -177,11 +193,11 @@ impl Membership {
     }
 
     /// Renews the certificate, forever.
-    pub async fn keep_current(mut self) {
+    pub async fn keep_current(mut self, is_connected: watch::Receiver<bool>) {
         let mut life = RENEW_EVERY * 3;
         let mut said = String::new();
         loop {
-            let renewed = match self.ask(None).await {
+            let renewed = match self.renew().await {
                 Ok(admitted) => {
                     life = Duration::from_millis(admitted.life_ms);
                     self.take(admitted).map_err(|error| format!("{error:#}"))
@@ -191,7 +207,14 @@ impl Membership {
             match renewed {
                 Ok(()) => {
                     said.clear();
-                    sleep((life / 3).min(RENEW_EVERY)).await;
+                    // A worker without a session may have been forgotten.
+                    let loses_session = async {
+                        sleep(RENEW_PAUSE).await;
+                        if is_connected.clone().wait_for(|is_connected| !is_connected).await.is_err() {
+                            std::future::pending::<()>().await;
+                        }
+                    };
+                    let _ = timeout((life / 3).min(RENEW_EVERY), loses_session).await;
                 }
                 Err(why) => {
                     if why != said {
@@ -204,9 +227,33 @@ impl Membership {
         }
     }
 
+    /// The certificate may have expired while the worker was off, or the cluster may have forgotten the worker. Then it joins again.
+    async fn renew(&self) -> Result<Admitted, Missed> {
+        let missed = match self.ask(self.credentials.clone(), None).await {
+            Ok(admitted) => return Ok(admitted),
+            Err(missed) => missed,
+        };
+        let guest = Kept { chain: Vec::new(), ..self.kept.clone() }.credentials();
+        let (Some(invitation), Ok(guest)) = (&self.accepted, guest) else {
+            let (Missed::Refused(why) | Missed::Later(why)) = missed;
+            let has_expired = self.credentials.end_at().filter(|at| *at <= wall_now());
+            let advice = |at| format!("it has expired at {at}. Start this worker with a new invitation");
+            return Err(Missed::Later(has_expired.map_or(why, advice)));
+        };
+        match self.ask(guest, Some(invitation::short(invitation))).await {
+            Ok(admitted) => {
+                log::info!("worker {} has joined again by its invitation", self.kept.worker);
+                Ok(admitted)
+            }
+            Err(Missed::Refused(why)) if self.credentials.end_at().is_some_and(|at| at <= wall_now()) => Err(Missed::Refused(why)),
+            Err(_) => Err(missed),
+        }
+    }
+
     /// Asks one controller after the other.
-    async fn ask(&self, invitation: Option<&str>) -> Result<Admitted, Missed> {
-        let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(invitation.and(self.cluster)).subscribe());
+    async fn ask(&self, credentials: Arc<Credentials>, invitation: Option<&str>) -> Result<Admitted, Missed> {
+        let cluster = watch::Sender::new(invitation.and(self.cluster));
+        let dial = TcpDial::new(credentials, cluster.subscribe()).through(self.proxy.clone());
         let (mut answered, mut later) = (None, String::new());
         let controllers = self.controllers.borrow().clone();
         for address in &controllers {
@@ -269,6 +316,10 @@ impl Kept {
         file.write_all(&bytes)?;
         file.sync_all()
     }
+}
+
+pub(super) fn proxy(config: &WorkerConfig) -> Result<Option<Proxies>> {
+    config.rpc_proxy.as_deref().map(|url| Proxies::by_flag("--rpc-proxy", url).map_err(|failure| anyhow::anyhow!("{failure}"))).transpose()
 }
 
 /// `--node-id`, else the invited name, else that of the host. A worker keeps the name under which it has joined, because the name of a

@@ -8,10 +8,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::config::{INVITATION_VARIABLE, WORKER_LISTEN_DEFAULT, WorkerConfig};
+use crate::node::self_check::SelfCheck;
 use crate::node::setup::{cluster_secret, credentials, host_name};
 use chrono_flow_agent::{Agent, AgentConfig, AgentStatus};
 use chrono_flow_model::level;
 use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_platform::os::clock::wall_now;
+use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::credentials::{Caller, Credentials};
 use chrono_flow_rpc::auth::handshake::{Name, Service};
 use chrono_flow_rpc::link::Dial;
@@ -19,7 +22,7 @@ use chrono_flow_rpc::link::Purpose;
 use chrono_flow_rpc::tcp::dial::TcpDial;
 use chrono_flow_rpc::tcp::listen::Listener;
 
-use super::identity::Membership;
+use super::identity::{Membership, proxy};
 use super::learnt::Learnt;
 
 pub struct Network {
@@ -30,6 +33,9 @@ pub struct Network {
     /// `--controllers` overrides the learnt addresses.
     are_controllers_given: bool,
     cluster: watch::Sender<Option<ClusterId>>,
+    /// Whether the worker has a session.
+    is_connected: watch::Sender<bool>,
+    self_check: Arc<SelfCheck>,
     dial: TcpDial,
     listener: Option<Listener>,
     tasks: JoinSet<()>,
@@ -39,11 +45,12 @@ impl Network {
     /// Reads the cluster secret, or shows the invitation until a controller accepts it.
     pub async fn join(config: &WorkerConfig) -> Result<Network> {
         let mut tasks = JoinSet::new();
+        let is_connected = watch::Sender::new(false);
         let (name, credentials, controllers) = match Membership::open(config)? {
             Some(mut membership) => {
                 membership.join().await?;
                 let known = (membership.name(), membership.credentials(), membership.controllers.clone());
-                tasks.spawn(membership.keep_current());
+                tasks.spawn(membership.keep_current(is_connected.subscribe()));
                 known
             }
             None => {
@@ -70,8 +77,21 @@ impl Network {
             agent_config.labels = learnt.labels.clone();
         }
         let (dir, cluster, are_controllers_given) = (config.data_dir.clone(), watch::Sender::new(None), !config.controllers.is_empty());
-        let dial = TcpDial::new(credentials, cluster.subscribe());
-        Ok(Network { agent_config, dir, learnt, controllers, are_controllers_given, cluster, dial, listener, tasks })
+        let self_check = Arc::new(SelfCheck::of_worker(config, credentials.clone()));
+        let dial = TcpDial::new(credentials, cluster.subscribe()).through(proxy(config)?);
+        Ok(Network {
+            agent_config,
+            dir,
+            learnt,
+            controllers,
+            are_controllers_given,
+            cluster,
+            is_connected,
+            dial,
+            listener,
+            self_check,
+            tasks,
+        })
     }
 
     pub fn controllers(&self) -> Vec<String> {
@@ -84,13 +104,17 @@ impl Network {
 
     /// Lets the controllers reach the agent, and keeps addresses and credentials up to date. Returns the tasks that do so.
     pub fn serve(self, agent: &Arc<Agent>) -> JoinSet<()> {
-        let Network { dir, learnt, controllers, are_controllers_given, cluster, dial, listener, mut tasks, .. } = self;
+        let Network {
+            dir, learnt, controllers, are_controllers_given, cluster, is_connected, dial, listener, self_check, mut tasks, ..
+        } = self;
+        let context = agent.context();
+        tasks.spawn(self_check.repeat(move |facts| *context.findings.locked() = facts.findings(wall_now())));
         agent.offer(dial.to(Service::Orders), Purpose::Orders);
         agent.offer(dial.to(Service::Output), Purpose::Output);
         if let Some(listener) = listener {
             tasks.spawn(serve_older_controllers(listener, agent, cluster.subscribe()));
         }
-        tasks.spawn(follow_cluster(agent.watch_status(), cluster));
+        tasks.spawn(follow_cluster(agent.watch_status(), cluster, is_connected));
         tasks.spawn(learnt.follow(dir, agent.context(), (!are_controllers_given).then_some(controllers)));
         tasks
     }
@@ -132,9 +156,15 @@ fn serve_older_controllers(
 }
 
 /// A worker joins the first cluster that accepts it. From then on, it names this cluster in all connections.
-async fn follow_cluster(mut status: watch::Receiver<AgentStatus>, cluster: watch::Sender<Option<ClusterId>>) {
+async fn follow_cluster(
+    mut status: watch::Receiver<AgentStatus>,
+    cluster: watch::Sender<Option<ClusterId>>,
+    is_connected: watch::Sender<bool>,
+) {
     loop {
         let known = status.borrow_and_update().cluster;
+        let has_session = status.borrow().session.is_some();
+        is_connected.send_if_modified(|is_connected| std::mem::replace(is_connected, has_session) != has_session);
         cluster.send_if_modified(|cluster| std::mem::replace(cluster, known) != known);
         if status.changed().await.is_err() {
             return;

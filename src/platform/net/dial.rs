@@ -81,6 +81,13 @@ impl Dialer {
         timeout(self.connect_max, connecting).await.unwrap_or_else(late)
     }
 
+    /// Connects to `HOST:PORT` for a protocol that has TLS of its own.
+    pub async fn tunnel(&self, address: &str) -> Result<Stream, Failure> {
+        let parts = address.rsplit_once(':').and_then(|(host, port)| Host::parse(host).ok().zip(port.parse().ok()));
+        let (host, port) = parts.ok_or_else(|| Cause::Invalid.with(format!("{address} is not HOST:PORT")))?;
+        self.connect("tunnel", &host, port, false).await
+    }
+
     /// Connects to the proxy for `host`. The proxy comes from the operator, so it may have any address. A name that only the proxy can
     /// resolve is left to the proxy's own rules.
     async fn to_proxy(&self, proxy: &Proxy, host: &Host) -> Result<Stream, Failure> {

@@ -16,6 +16,8 @@ const PORT_DEFAULT: u16 = 1080;
 pub struct Proxies {
     variables: BTreeMap<String, String>,
     spares_this_machine: bool,
+    /// The flag that names one proxy for all hosts, and its value. The variables then don't count.
+    by_flag: Option<(String, String)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,6 +37,7 @@ pub(super) struct Proxy {
     pub(super) port: u16,
     /// The variable that names it.
     pub(super) variable: String,
+    pub(super) is_by_flag: bool,
 }
 
 impl Proxies {
@@ -44,7 +47,14 @@ impl Proxies {
 
     fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
         let variables = variables.filter(|(name, value)| name.to_ascii_lowercase().ends_with("_proxy") && !value.is_empty()).collect();
-        Proxies { variables, spares_this_machine: false }
+        Proxies { variables, ..Proxies::default() }
+    }
+
+    /// One proxy for all hosts.
+    pub fn by_flag(flag: &str, url: &str) -> Result<Proxies, Failure> {
+        let proxies = Proxies { by_flag: Some((flag.to_owned(), url.to_owned())), ..Proxies::default() };
+        proxies.choose("", &Host::Domain(String::new()))?;
+        Ok(proxies)
     }
 
     /// Never uses a proxy for `localhost` and loopback addresses. For requests with credentials that must not leave the machine.
@@ -69,7 +79,8 @@ impl Proxies {
 
     /// The proxy for a host and a scheme such as `https` or `smtp`.
     pub(super) fn choose(&self, scheme: &str, host: &Host) -> Result<Option<Proxy>, Failure> {
-        let named = self.variable(&format!("{scheme}_proxy")).or_else(|| self.variable("all_proxy"));
+        let by_flag = self.by_flag.as_ref().map(|(flag, url)| (flag, url));
+        let named = by_flag.or_else(|| self.variable(&format!("{scheme}_proxy"))).or_else(|| self.variable("all_proxy"));
         let Some((variable, value)) = named.filter(|_| !self.is_exempt(host)) else { return Ok(None) };
         let invalid = || {
             let allowed = "http://HOST:PORT, also with https://, socks5:// or socks5h://, and with USER:PASSWORD@ in percent-encoding";
@@ -86,7 +97,7 @@ impl Proxies {
         // With a known scheme, the parser would drop `:80`.
         let url = Url::parse(&format!("proxy://{rest}")).map_err(|_| invalid())?;
         let host = url.host_str().and_then(|host| Host::parse(host).ok()).ok_or_else(invalid)?;
-        Ok(Some(Proxy { protocol, host, port: url.port().unwrap_or(port), url, variable: variable.clone() }))
+        Ok(Some(Proxy { protocol, host, port: url.port().unwrap_or(port), url, variable: variable.clone(), is_by_flag: by_flag.is_some() }))
     }
 
     /// Whether a variable names a proxy for a URL, valid or not.

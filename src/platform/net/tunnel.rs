@@ -31,7 +31,8 @@ pub(super) async fn open(stream: Stream, proxy: &Proxy, host: &Host, port: u16) 
 
 /// A sentence about a proxy, with the way around it.
 pub(super) fn blame(proxy: &Proxy, host: &Host, what: &str) -> String {
-    format!("the proxy in `{}` {what}. If {host} needs no proxy, add it to `no_proxy`", proxy.variable)
+    let way_around = if proxy.is_by_flag { String::new() } else { format!(". If {host} needs no proxy, add it to `no_proxy`") };
+    format!("the proxy in `{}` {what}{way_around}", proxy.variable)
 }
 
 async fn connect(stream: Stream, proxy: &Proxy, server: &str) -> io::Result<Stream> {

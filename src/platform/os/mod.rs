@@ -4,8 +4,11 @@
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
 //! - `files`: reads the files that users name. `movable`: a socket that can change its runtime.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
+//! - `threads`: those for requests. `disk`: the room on a disk.
 
 pub mod clock;
+#[cfg(target_os = "linux")]
+pub mod disk;
 pub mod files;
 pub mod lock;
 #[cfg(target_os = "linux")]
@@ -15,3 +18,4 @@ pub mod privacy;
 pub mod readiness;
 pub mod secrets;
 pub mod shutdown;
+pub mod threads;

@@ -118,6 +118,13 @@ pub fn open_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Whether every user of the machine can read this file, and enter the folders above it.
+pub fn is_readable_by_all(path: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    let allows = |path: &Path, bit: u32| path.metadata().is_ok_and(|it| it.mode() & bit != 0);
+    path.canonicalize().is_ok_and(|path| path.is_file() && allows(&path, 0o004) && path.ancestors().skip(1).all(|dir| allows(dir, 0o001)))
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;

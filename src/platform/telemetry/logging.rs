@@ -27,8 +27,12 @@ pub fn start(is_json: bool) {
     builder.filter_module("rustls", log::LevelFilter::Error);
     // tarpc logs bare names of its errors, such as `DeadlineExceeded`. Its callers say which call to which node has failed.
     builder.filter_module("tarpc", log::LevelFilter::Off);
+    let is_journal = is_journal();
     builder.parse_default_env().format(move |out, record| {
         let stamp = Stamp(clock::wall_now().0);
+        if is_journal {
+            write!(out, "<{}>", priority(record.level()))?;
+        }
         if is_json {
             return writeln!(out, "{}", object(&stamp, record));
         }
@@ -42,6 +46,22 @@ pub fn start(is_json: bool) {
     match log::set_boxed_logger(Box::new(PublicTargets(logger))) {
         Ok(()) => log::set_max_level(level),
         Err(_) => log::debug!("a logger is already installed"),
+    }
+}
+
+/// Whether standard error goes to journald, which then takes the priority off each line: see `$JOURNAL_STREAM` in systemd.exec(5).
+fn is_journal() -> bool {
+    let own = rustix::fs::fstat(std::io::stderr()).map(|file| format!("{}:{}", file.st_dev, file.st_ino));
+    std::env::var("JOURNAL_STREAM").is_ok_and(|stream| own == Ok(stream))
+}
+
+/// As in syslog(3).
+fn priority(level: log::Level) -> u8 {
+    match level {
+        log::Level::Error => 3,
+        log::Level::Warn => 4,
+        log::Level::Info => 6,
+        log::Level::Debug | log::Level::Trace => 7,
     }
 }
 

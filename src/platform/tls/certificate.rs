@@ -57,6 +57,23 @@ struct Pair {
 #[derive(Debug)]
 pub struct Shown(RwLock<Option<Arc<CertifiedKey>>>);
 
+fn end_of(certificate: &x509_cert::Certificate) -> UnixMs {
+    UnixMs(i64::try_from(certificate.tbs_certificate.validity.not_after.to_unix_duration().as_millis()).unwrap_or(i64::MAX))
+}
+
+/// The first end among the authorities above a certificate: those in its own file, and their issuer in the file `authorities`.
+pub fn authority_ends_at(certificate: &Path, authorities: &Path) -> Option<UnixMs> {
+    let read = |path| {
+        let pem = files::pem(path).unwrap_or_default();
+        Vec::from_iter(CertificateDer::pem_slice_iter(&pem).flatten().filter_map(|der| x509_cert::Certificate::from_der(&der).ok()))
+    };
+    let chain = read(certificate);
+    let issuer = &chain.last()?.tbs_certificate.issuer;
+    // The file may have an authority twice, before and after its renewal.
+    let root = read(authorities).iter().filter(|root| root.tbs_certificate.subject == *issuer).map(end_of).max();
+    chain[1..].iter().map(end_of).chain(root).min()
+}
+
 impl Shown {
     /// A certificate that does not change.
     ///
@@ -77,9 +94,7 @@ impl Shown {
 
     /// The end of the certificate.
     pub fn ends_at(&self) -> Option<UnixMs> {
-        let certificate = x509_cert::Certificate::from_der(self.get()?.cert.first()?).ok()?;
-        let ends = certificate.tbs_certificate.validity.not_after.to_unix_duration();
-        Some(UnixMs(i64::try_from(ends.as_millis()).unwrap_or(i64::MAX)))
+        x509_cert::Certificate::from_der(self.get()?.cert.first()?).ok().as_ref().map(end_of)
     }
 
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -100,7 +99,6 @@ impl Tls {
         let client = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
         let anyone = Arc::new(AnyNode(verifier.clone()));
         let mut client = client.dangerous().with_custom_certificate_verifier(anyone).with_client_cert_resolver(shown.clone());
-        client.enable_sni = false;
         // Each connection must check both sides again.
         client.resumption = Resumption::disabled();
         let server = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
@@ -113,7 +111,7 @@ impl Tls {
     /// Sends the hello after the other side was identified.
     pub async fn greet(
         &self,
-        mut stream: tokio_rustls::client::TlsStream<TcpStream>,
+        mut stream: tokio_rustls::client::TlsStream<Connection>,
         hello: &Hello,
         whom: Option<&Name>,
         trust: watch::Receiver<()>,

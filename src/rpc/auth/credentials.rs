@@ -68,6 +68,12 @@ pub struct Caller {
     pub key: Option<Box<str>>,
 }
 
+/// A connection before its handshake.
+pub struct Reached {
+    pub stream: Connection,
+    pub is_loopback: bool,
+}
+
 pub(crate) struct Accepted {
     pub caller: Caller,
     pub connection: Connection,
@@ -170,27 +176,35 @@ impl Credentials {
         Ok(Admitted { chain, life_ms: u64::try_from(life.as_millis())?, authorities: authorities.keys, labels: Default::default() })
     }
 
-    /// The handshake of the caller. `reach` opens a connection. `whom` is the only accepted node.
+    /// The handshake of the caller. `reach` opens a connection to `address`. `whom` is the only accepted node.
     #[doc(hidden)]
-    pub async fn dial<F>(&self, reach: impl Fn() -> F, hello: &Hello, whom: Option<&Name>) -> Result<Connection, HandshakeError>
+    pub async fn dial<F>(
+        &self,
+        address: &str,
+        reach: impl Fn() -> F,
+        hello: &Hello,
+        whom: Option<&Name>,
+    ) -> Result<Connection, HandshakeError>
     where
-        F: Future<Output = io::Result<TcpStream>>,
+        F: Future<Output = io::Result<Reached>>,
     {
         let (trust, proof) = (self.trust.subscribe(), self.proof());
-        let mut stream = reach().await?;
+        let Reached { mut stream, is_loopback } = reach().await?;
         let Some(tls) = &proof.tls else {
             // Anybody on the way could pose as the controller, and run commands.
-            if matches!(hello.service, Service::Orders | Service::Output) && !stream.peer_addr()?.ip().is_loopback() {
+            if matches!(hello.service, Service::Orders | Service::Output) && !is_loopback {
                 return Err(HandshakeError::OtherSecret);
             }
             handshake::dial(&mut stream, hello).await?;
-            return Ok(Box::new(stream));
+            return Ok(stream);
         };
-        let nobody = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
-        match in_time(async { Ok(tls.connector.connect(nobody, stream).await?) }).await {
+        // The name lets a shared port route the connection. Only the authority and the URI in the certificate are checked.
+        let host = address.rsplit_once(':').and_then(|(host, _)| ServerName::try_from(host.to_owned()).ok());
+        let name = host.unwrap_or(ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into()));
+        match in_time(async { Ok(tls.connector.connect(name, stream).await?) }).await {
             Ok(stream) => tls.greet(stream, hello, whom, trust).await.map_err(|error| tls.judge(error)),
             // A node without TLS closes the connection without a word, and so does a node that stops.
-            Err(HandshakeError::Io(error)) if is_cut_off(&error) => Err(handshake::refuse_acceptor(&mut reach().await?).await),
+            Err(HandshakeError::Io(error)) if is_cut_off(&error) => Err(handshake::refuse_acceptor(&mut reach().await?.stream).await),
             Err(error) => Err(tls.judge(error)),
         }
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use chrono_flow_model::trouble::Finding;
 use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{
@@ -302,8 +303,11 @@ pub struct Heartbeat {
     #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
     /// Set only together with `level`.
-    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "if_present")]
     pub git_commit: Option<GitCommit>,
+    /// The problems of the worker's machine. Set only together with `level`.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
 }
 
 /// Reads an optional field at the end of a frame.

@@ -10,10 +10,11 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::auth::credentials::Credentials;
+use crate::auth::credentials::{Credentials, Reached};
 use crate::auth::handshake::{Hello, Name, Service};
 use crate::link::{Connection, Dial};
 use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_platform::net::{Dialer, Proxies};
 
 use super::complaints::Complaints;
 use super::socket;
@@ -21,6 +22,8 @@ use super::socket;
 /// The timeout for resolving a name, and for connecting to one address.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for both together, through a proxy.
+const PROXY_TIMEOUT: Duration = Duration::from_secs(6);
 /// How many addresses of a name are tried.
 const ADDRESSES_MAX: usize = 8;
 
@@ -30,12 +33,32 @@ pub struct TcpDial {
     credentials: Arc<Credentials>,
     cluster: watch::Receiver<Option<ClusterId>>,
     complaints: Arc<Complaints>,
+    proxy: Option<Dialer>,
 }
 
 impl TcpDial {
     /// `cluster` is read for each connection, because it is not known before the founding.
     pub fn new(credentials: Arc<Credentials>, cluster: watch::Receiver<Option<ClusterId>>) -> TcpDial {
-        TcpDial { credentials, cluster, complaints: Arc::default() }
+        TcpDial { credentials, cluster, complaints: Arc::default(), proxy: None }
+    }
+
+    /// Connects through a proxy, if there is one. It resolves the names.
+    #[doc(hidden)]
+    pub fn through(self, proxy: Option<Proxies>) -> TcpDial {
+        TcpDial { proxy: proxy.map(|proxy| Dialer::new(PROXY_TIMEOUT).with_proxies(proxy)), ..self }
+    }
+
+    async fn reach(&self, address: &str, service: Service) -> io::Result<Reached> {
+        match &self.proxy {
+            Some(proxy) => {
+                let stream = proxy.tunnel(address).await.map_err(|failure| io::Error::other(failure.to_string()))?;
+                Ok(Reached { stream: Box::new(stream), is_loopback: false })
+            }
+            None => {
+                let stream = reach(address, service).await?;
+                Ok(Reached { is_loopback: stream.peer_addr()?.ip().is_loopback(), stream: Box::new(stream) })
+            }
+        }
     }
 
     /// Connects to `address` (`host:port`) for `service`. If the other side refuses, the error contains a `HandshakeError`, and the log has
@@ -47,7 +70,7 @@ impl TcpDial {
     /// Like `connect`, but accepts only the node `whom`.
     async fn connect_to(&self, address: &str, service: Service, whom: Option<&Name>) -> io::Result<Connection> {
         let hello = Hello { cluster: *self.cluster.borrow(), from: self.credentials.name.clone(), service };
-        match self.credentials.dial(|| reach(address, service), &hello, whom).await {
+        match self.credentials.dial(address, || self.reach(address, service), &hello, whom).await {
             Ok(connection) => Ok(connection),
             Err(error) => {
                 if error.is_lasting() {

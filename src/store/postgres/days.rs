@@ -8,7 +8,7 @@
 //! pg_dump is at work.
 //!
 //! A backfill can span thousands of days, and its runs are as old as their ends. So they and their output are in the day `UNDATED`, which
-//! is never dropped. The first such run creates that partition of `runs`, so older versions never meet it.
+//! is never dropped. The runs that retention spares move there too. The first such run creates that partition of `runs`.
 
 use std::collections::HashSet;
 use std::time::Duration;

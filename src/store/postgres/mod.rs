@@ -33,6 +33,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::{HistorySize, Pruned, Spared};
 use async_trait::async_trait;
 use deadpool_postgres::Pool;
 use tokio::sync::Mutex;
@@ -57,12 +58,16 @@ const CALL_MS_MAX: u64 = 7_000;
 const BULK_MS_MAX: u64 = 20_000;
 /// How often a transaction is retried after a conflict, and the pause before that.
 const TRIES_MAX: u32 = 5;
+/// Requests leave this many connections of the pool to the engine.
+const FOR_ENGINE: usize = 2;
 const AGAIN_WAIT_MS: u64 = 20;
 
 /// A PostgreSQL database. Dropping it closes the connections.
 pub struct PostgresStore {
     connector: Arc<Connector>,
     pool: Pool,
+    /// The connections that requests may use at once.
+    for_requests: Arc<tokio::sync::Semaphore>,
     /// The cluster that the database must belong to.
     expected: OnceLock<ClusterId>,
     /// Whether the schema and the cluster of the database were checked. Reset after each failure, because the database may have been
@@ -104,6 +109,7 @@ impl PostgresStore {
         Ok(PostgresStore {
             connector,
             pool,
+            for_requests: Arc::new(tokio::sync::Semaphore::new(settings.pool_max.saturating_sub(FOR_ENGINE).max(1))),
             expected: OnceLock::new(),
             is_checked: AtomicBool::new(false),
             checking: Mutex::new(()),
@@ -137,7 +143,7 @@ impl PostgresStore {
                 self.is_checked.store(true, Ordering::Release);
             }
         }
-        Session::of(&self.pool).await
+        Session::in_turn(&self.pool, &self.for_requests).await
     }
 
     /// From now on, every call is `Refused` if the database belongs to another cluster. Only the first call of this function counts. If the
@@ -379,7 +385,19 @@ impl HistoryWriter for PostgresStore {
     }
 
     async fn prune_runs(&self, retention: Retention) -> Result<u64> {
-        with_session!(self, BULK_MS_MAX, |session| retention::prune(&mut session, retention))
+        Ok(self.prune_sparing(retention, Spared::default(), None).await?.removed)
+    }
+
+    async fn prune_sparing(&self, retention: Retention, spared: Spared, after: Option<RunCursor>) -> Result<Pruned> {
+        with_session!(self, BULK_MS_MAX, |session| retention::prune(&mut session, retention, spared, after))
+    }
+
+    async fn history_size(&self) -> Result<HistorySize> {
+        with_session!(self, BULK_MS_MAX, |session| retention::size(&session))
+    }
+
+    async fn prune_output(&self, bytes: u64, why: &str) -> Result<u64> {
+        with_session!(self, BULK_MS_MAX, |session| retention::prune_output(&session, bytes, why))
     }
 
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {

@@ -1,12 +1,12 @@
 //! Deletes old history. Drops complete days that are beyond retention, and deletes the oldest runs of the day at the limit in batches.
-//! Runs of backfills take their turn among those by their ends.
+//! Undated runs take their turn among those by their ends. If some runs are spared, all days go in batches, and these runs become undated.
 
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::Retention;
-use crate::position::unsigned;
+use crate::position::{signed, unsigned};
+use crate::{HistorySize, Pruned, Retention, RunCursor, Spared};
 use chrono_flow_model::{RunId, RunState, UnixMs};
 
 use super::connection::connect::Session;
@@ -18,6 +18,8 @@ use super::sql::sql;
 
 /// How many pages of output without a run one call removes.
 const ORPHANS_BATCH_MAX: i64 = 1_000;
+/// The output of this many runs is deleted in one call.
+const OUTPUTS_BATCH_MAX: i64 = 500;
 /// How many days of output one call drops.
 const OUTPUT_DAYS_BATCH_MAX: usize = 64;
 
@@ -31,64 +33,120 @@ fn all_states() -> Vec<&'static str> {
     RunState::ALL.map(RunState::name).into()
 }
 
-pub(super) async fn prune(session: &mut Session, retention: Retention) -> Outcome<u64> {
+pub(super) async fn size(session: &Session) -> Outcome<HistorySize> {
+    let rows = session.alone(sql!("history_size"), &[]).await?;
+    let Some(row) = rows.first() else { return Ok(HistorySize::default()) };
+    Ok(HistorySize { runs: unsigned(row.try_get(0)?)?, output_bytes: unsigned(row.try_get(1)?)? })
+}
+
+pub(super) async fn prune_output(session: &Session, bytes: u64, why: &str) -> Outcome<u64> {
+    let rows = session.alone(sql!("output_prune"), &[&signed(bytes)?, &OUTPUTS_BATCH_MAX, &why]).await?;
+    Ok(unsigned(rows.first().map_or(Ok(0), |row| row.try_get(0))?)?)
+}
+
+pub(super) async fn prune(session: &mut Session, retention: Retention, spared: Spared, after: Option<RunCursor>) -> Outcome<Pruned> {
     let batch = u64::from(retention.batch_max.max(1));
-    let mut gone = 0;
+    let mut pruned = Pruned { passed: after, ..Pruned::default() };
     let mut output_before = retention.older_than.map(days::bound);
-    while gone < batch {
+    while pruned.removed + pruned.spared < batch {
         let rows = session.alone(sql!("days_of_runs"), &[]).await?;
         let Some(oldest) = rows.first() else { break };
         let (day, runs, total): (i32, i64, i64) = (oldest.try_get(0)?, oldest.try_get(1)?, oldest.try_get(2)?);
         let excess = retention.runs_max.map_or(0, |max| unsigned(total).unwrap_or(0).saturating_sub(max));
         let is_past = retention.older_than.is_some_and(|limit| days::is_past(day, limit));
         let has_backfills = oldest.try_get::<_, Option<i64>>(3)?.is_some_and(|ended| ended < days::end(day));
-        if day != UNDATED && (is_past || (excess > 0 && excess >= unsigned(runs)? && !has_backfills)) {
+        let is_droppable = match spared.may_cover(UnixMs(days::end(day))) {
+            true => runs == 0 && (is_past || day < oldest.try_get(4)?),
+            false => is_past || (excess > 0 && excess >= unsigned(runs)? && !has_backfills),
+        };
+        if day != UNDATED && is_droppable {
             // Output of these runs in other days is deleted by run id. The output in the same day is dropped below with its partition.
             let before: [(&str, Values<'_>); 2] =
                 [(sql!("output_delete_of_day"), &[&day]), (sql!("meta_note_deleted_day"), &[&day, &all_states()])];
-            let Some(dropped) = Table::Runs.drop_day(session, day, &before).await? else { return Ok(gone) };
-            gone += unsigned(dropped)?;
+            let Some(dropped) = Table::Runs.drop_day(session, day, &before).await? else { return Ok(Pruned { is_done: true, ..pruned }) };
+            pruned.removed += unsigned(dropped)?;
             output_before = output_before.max(Some(day.saturating_add(1)));
             continue;
         }
-        let deleted = delete_oldest(session, day, has_backfills, excess, retention.older_than, batch - gone).await?;
-        gone += deleted;
-        if deleted == 0 {
+        let ended_before = if has_backfills { days::end(day) } else { i64::MIN };
+        let limit = retention.older_than.unwrap_or(UnixMs(i64::MIN));
+        let RunCursor { scheduled_at, attempt, id } = pruned.passed.unwrap_or(RunCursor::BOTTOM);
+        let (excess, rows_max) = (signed(excess)?, signed(batch - pruned.removed - pruned.spared)?);
+        let (attempt, kept) = (i64::from(attempt), i64::from(spared.occurrences));
+        let values: Values<'_> = &[
+            &day,
+            &excess,
+            &limit.0,
+            &rows_max,
+            &all_states(),
+            &ended_before,
+            &scheduled_at.0,
+            &attempt,
+            &id.0,
+            &kept,
+            &spared.rows_max(),
+        ];
+        let rows = session.alone(sql!("run_oldest"), values).await?;
+        if rows.is_empty() {
             break;
         }
+        let (mut gone, mut moving) = (Vec::new(), Vec::new());
+        for row in &rows {
+            let (id, at) = (row.try_get(0)?, UnixMs(row.try_get(1)?));
+            if !(row.try_get(4)? && spared.may_cover(at)) {
+                gone.push(id);
+            } else if row.try_get::<_, i32>(3)? == UNDATED {
+                let attempt = u32::try_from(row.try_get::<_, i64>(2)?).unwrap_or(u32::MAX);
+                pruned.passed = Some(RunCursor { scheduled_at: at, attempt, id: RunId(id) });
+            } else {
+                moving.push(id);
+            }
+        }
+        pruned.spared += (rows.len() - gone.len()) as u64;
+        pruned.removed += delete(session, day, has_backfills, &gone).await?;
+        undate(session, day, &moving).await?;
     }
     if let Some(before) = output_before {
         drop_output(session, before).await?;
     }
-    if let Some(limit) = retention.older_than.filter(|_| gone < batch) {
+    let left = batch.saturating_sub(pruned.removed + pruned.spared);
+    if let Some(limit) = retention.older_than.filter(|_| left > 0) {
         counts::prune(session, limit).await?;
-        gone += prune_revisions(session, limit, batch - gone).await?;
+        pruned.removed += prune_revisions(session, limit, left).await?;
         let lowest = RunId::at(limit, 0);
         let day = days::of_output(lowest);
         session.alone(sql!("output_delete_orphans"), &[&day, &lowest.0, &ORPHANS_BATCH_MAX]).await?;
     }
-    Ok(gone)
+    Ok(Pruned { is_done: pruned.removed + pruned.spared < batch, ..pruned })
 }
 
-/// Deletes the oldest runs of a day that stays, with their output. `has_backfills`: runs of backfills ended on that day or earlier.
-async fn delete_oldest(
-    session: &mut Session,
-    day: i32,
-    has_backfills: bool,
-    excess: u64,
-    older_than: Option<UnixMs>,
-    rows_max: u64,
-) -> Outcome<u64> {
-    let (mut locked, ended_before) = if has_backfills { (vec![UNDATED, day], days::end(day)) } else { (vec![day], i64::MIN) };
+/// Moves these runs of a day, and their output, to the partitions that stay.
+async fn undate(session: &mut Session, day: i32, runs: &[Uuid]) -> Outcome<()> {
+    if runs.is_empty() {
+        return Ok(());
+    }
+    let runs = runs.to_vec();
+    Table::Runs.create(session, &[UNDATED]).await?;
+    session.begin().await?;
+    Table::Runs.lock(session, &[UNDATED, day]).await?;
+    // A late correction of a run that has already moved is a new row in its day. It replaces the moved one.
+    let replaced = signed(execute(session, sql!("run_delete"), &[&runs, &vec![UNDATED]]).await?)?;
+    let moved = signed(execute(session, sql!("run_undate"), &[&runs, &day]).await?)?;
+    execute(session, sql!("output_undate"), &[&runs]).await?;
+    execute(session, sql!("days_add_to_counts"), &[&vec![UNDATED, day], &vec![moved - replaced, -moved]]).await?;
+    session.commit().await
+}
+
+/// Deletes these runs of a day that stays, with their output. `has_backfills`: some of them may be undated.
+async fn delete(session: &mut Session, day: i32, has_backfills: bool, runs: &[Uuid]) -> Outcome<u64> {
+    if runs.is_empty() {
+        return Ok(0);
+    }
+    let mut locked = if has_backfills { vec![UNDATED, day] } else { vec![day] };
     locked.dedup();
-    let limit = older_than.unwrap_or(UnixMs(i64::MIN));
-    let (excess, rows_max) = (i64::try_from(excess).unwrap_or(i64::MAX), i64::try_from(rows_max).unwrap_or(i64::MAX));
     session.begin().await?;
     Table::Runs.lock(session, &locked).await?;
-    let rows = query(session, sql!("run_delete_oldest"), &[&day, &excess, &limit.0, &rows_max, &all_states(), &ended_before]).await?;
-    if rows.is_empty() {
-        return session.commit().await.map(|()| 0);
-    }
+    let rows = query(session, sql!("run_delete"), &[&runs.to_vec(), &locked]).await?;
     let mut gone: (Vec<Uuid>, Vec<i32>) = Default::default();
     let (mut added, mut newest) = (BTreeMap::<i32, i64>::new(), i64::MIN);
     for row in &rows {

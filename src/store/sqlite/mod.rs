@@ -2,13 +2,13 @@
 //!
 //! - When a call returns, its commit is synced: write-ahead log (WAL) with `synchronous = FULL` (PROTOCOL F2).
 //! - One thread writes, and a few threads read. Each has its own connection (`queue`). Waiting writes share a transaction.
-//! - Page caches of 2 MiB in total, and a WAL of about 32 MiB. The file does not shrink, but free space is reused.
+//! - Page caches of 2 MiB in total, and a WAL of about 32 MiB. Free space is reused, or returned if it is much.
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 //!
 //! `claim`, `jobs`, `runs`, `output`, `counts`, `settings` and `audit` read and write one topic each, and `transfer` all for backups.
 //! `error` tells bad rows from a failing database, and `aside` keeps these rows.
-//! `open` checks the file and updates its schema, and `sql` finds the queries.
+//! `open` checks the file and updates its schema, and `sql` finds the queries. `retention` deletes old history.
 
 mod aside;
 mod audit;
@@ -19,6 +19,7 @@ mod jobs;
 mod open;
 mod output;
 mod queue;
+mod retention;
 mod runs;
 mod settings;
 mod sql;
@@ -37,8 +38,8 @@ use self::sql::sql;
 use chrono_flow_model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 use super::{
-    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
+    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, PastPage, Pruned, RecordBatch,
+    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput, StoredSettings,
 };
 
 /// How many threads read, each with its own connection.
@@ -259,7 +260,32 @@ impl HistoryWriter for SqliteStore {
     }
 
     async fn prune_runs(&self, retention: Retention) -> Result<u64> {
-        self.write(retention.batch_max as usize, move |connection| runs::prune(connection, retention)).await
+        Ok(self.prune_sparing(retention, Spared::default(), None).await?.removed)
+    }
+
+    async fn prune_sparing(&self, limits: Retention, spared: Spared, after: Option<RunCursor>) -> Result<Pruned> {
+        self.write(limits.batch_max as usize, move |connection| retention::prune(connection, limits, spared, after)).await
+    }
+
+    async fn history_size(&self) -> Result<HistorySize> {
+        self.read(retention::size).await
+    }
+
+    async fn prune_output(&self, bytes: u64, why: &str) -> Result<u64> {
+        let why = why.to_owned();
+        self.write(1, move |connection| retention::prune_output(connection, bytes, &why)).await
+    }
+
+    async fn room_for_output(&self) -> Result<u64> {
+        let path = self.path.clone();
+        // The recorder must not wait for readers.
+        self.write(0, move |connection| retention::space::room_for_output(connection, &path)).await
+    }
+
+    async fn shrink(&self) -> Result<bool> {
+        let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
+        let shrinking = tokio::task::spawn_blocking(move || retention::space::shrink(&path));
+        shrinking.await.map_err(|error| StoreError::Internal(error.to_string()))?
     }
 
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {

@@ -117,6 +117,10 @@ fn create_private(path: &Path) -> Result<()> {
 fn prepare(connection: &mut Connection, path: &Path) -> std::result::Result<(), OpenError> {
     connection.busy_timeout(Duration::from_millis(BUSY_WAIT_MS_MAX))?;
     let is_fresh = identify(connection, path)?;
+    if is_fresh {
+        // Lets the file shrink. It must come before the first write.
+        connection.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;
+    }
     let mode: String = connection.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     if mode != "wal" {
         return Err(refused(path, "needs a local file system for its write-ahead log. Move the data directory to a local disk").into());

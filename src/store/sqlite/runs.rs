@@ -15,7 +15,7 @@ use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, e
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
 use crate::reader::{FLOW_RUNS_MAX, final_states};
-use crate::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
+use crate::{RecordBatch, Recorded, Result, RunCursor, RunFilter, RunRecord, Step, StoreError};
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
 use super::aside::set_aside;
@@ -23,11 +23,9 @@ use super::error::RowError;
 use super::sql::sql;
 use super::{claim, counts, output};
 
-/// How many pages of output without a run one call of `prune` removes.
-const ORPHANS_BATCH_MAX: u32 = 1_000;
 /// The order of lists (`RunCursor`), and its reverse.
 const NEWEST_FIRST: &str = "scheduled_at DESC, attempt DESC, id DESC";
-const OLDEST_FIRST: &str = "scheduled_at, attempt, id";
+pub(super) const OLDEST_FIRST: &str = "scheduled_at, attempt, id";
 
 /// Writes the rows of a batch. In SQLite, a failed statement undoes only itself, so an invalid row does not affect the others.
 pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -> Result<Recorded> {
@@ -169,7 +167,7 @@ fn list_by(connection: &Connection, part: &str, filter: &RunFilter, after: Optio
 }
 
 /// The SQL of a list: one `part` for each of `states` (or for all states), merged in `order`. The limit is parameter number `limit`.
-fn merged(part: &str, states: &[RunState], order: &str, limit: usize) -> String {
+pub(super) fn merged(part: &str, states: &[RunState], order: &str, limit: usize) -> String {
     let states = if states.is_empty() { &RunState::ALL[..] } else { states };
     // Each state once and in a fixed order, so that there are few different statements.
     let asked = RunState::ALL.iter().filter(|state| states.contains(state));
@@ -191,43 +189,6 @@ pub(super) fn deleted_up_to(connection: &Connection) -> Result<Option<UnixMs>> {
     let states = json!(RunState::ALL.map(RunState::name)).to_string();
     let up_to: Option<i64> = connection.prepare_cached(sql!("meta_deleted_up_to"))?.query_row([states], |row| row.get(0))?;
     Ok(up_to.filter(|up_to| *up_to != i64::MIN).map(UnixMs))
-}
-
-pub(super) fn prune(connection: &Connection, retention: Retention) -> Result<u64> {
-    let batch = retention.batch_max.max(1);
-    let count: i64 = connection.prepare_cached(sql!("meta_run_count"))?.query_row([], |row| row.get(0))?;
-    let excess = retention.runs_max.map_or(0, |max| unsigned(count).unwrap_or(0).saturating_sub(max));
-    let (mut gone, mut newest) = (Vec::new(), i64::MIN);
-    {
-        let text = merged(sql!("run_oldest_of_state"), &[], OLDEST_FIRST, 1);
-        let mut query = connection.prepare_cached(&format!("{} UNION ALL {text}", sql!("run_oldest_of_backfills")))?;
-        let mut rows = query.query([batch])?;
-        while let Some(row) = rows.next()? {
-            let (id, at) = (row.get::<_, Vec<u8>>(0)?, UnixMs(row.get(1)?));
-            if (gone.len() as u64) < excess || retention.older_than.is_some_and(|limit| at < limit) {
-                gone.push(id);
-                newest = at.0;
-            } else {
-                break;
-            }
-        }
-    }
-    for id in &gone {
-        connection.prepare_cached(sql!("run_delete"))?.execute([id])?;
-        connection.prepare_cached(sql!("output_delete"))?.execute([id])?;
-    }
-    if !gone.is_empty() {
-        connection.prepare_cached(sql!("meta_add_to_run_count"))?.execute([-(gone.len() as i64)])?;
-        connection.prepare_cached(sql!("meta_note_deleted"))?.execute([newest])?;
-    }
-    let mut rows = gone.len();
-    if let Some(limit) = retention.older_than.filter(|_| rows < batch as usize) {
-        rows += connection.prepare_cached(sql!("job_revision_prune"))?.execute(params![limit.0, (batch as usize - rows) as u32])?;
-        let lowest = RunId::at(limit, 0);
-        connection.prepare_cached(sql!("output_delete_orphans"))?.execute(params![lowest.0.as_bytes(), ORPHANS_BATCH_MAX])?;
-        counts::prune(connection, limit)?;
-    }
-    Ok(rows as u64)
 }
 
 /// Reads a run from the columns of a row. All queries of runs use the same order.
@@ -273,7 +234,7 @@ fn read(row: &Row<'_>) -> Result<Run> {
     })
 }
 
-fn uuid(bytes: &[u8]) -> Result<Uuid> {
+pub(super) fn uuid(bytes: &[u8]) -> Result<Uuid> {
     Uuid::from_slice(bytes).map_err(|error| StoreError::Internal(format!("an id of a run can't be read: {error}")))
 }
 
@@ -298,7 +259,7 @@ mod tests {
             for (text, parameters) in [
                 (merged(sql!("run_list_of_state"), states, NEWEST_FIRST, 4), 5),
                 (merged(sql!("run_list_of_job_and_state"), states, NEWEST_FIRST, 4), 6),
-                (merged(sql!("run_oldest_of_state"), states, OLDEST_FIRST, 1), 1),
+                (merged(sql!("run_oldest_of_state"), states, OLDEST_FIRST, 1), 4),
             ] {
                 let plan = plan(&text, parameters);
                 let searches = plan.iter().filter(|step| step.starts_with("SEARCH runs USING")).count();

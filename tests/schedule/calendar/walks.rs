@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chrono_flow_model::budget::Budget;
 use chrono_flow_model::limits::MOVES_WAITING_MAX;
 use chrono_flow_model::{Marks, Reason, SkipOrder, UnixMs, WhenClosed, Window};
 
@@ -95,6 +96,36 @@ fn a_dense_schedule_takes_a_few_steps_a_day() {
         let agenda = case.agenda(&Marks::default());
         assert!(agenda.clone().walk(case.after, case.to).nth(500).is_none(), "{}", case.json());
         assert_eq!(agenda.due_between(case.after, case.to).count_between(case.after, case.to), 52 * 5 * 86_400, "{}", case.json());
+    }
+}
+
+#[test]
+fn the_next_runs_of_a_dense_schedule_cost_by_closed_days_and_not_by_fires() {
+    for schedule in ["* * * * * MON-FRI; * * * * * SAT,SUN", "* * * * * *", "* * * * * SAT,SUN", "@every 13s"] {
+        for when_closed in [WhenClosed::Next, WhenClosed::Previous] {
+            let case = Case::new(schedule, "Europe/Berlin", when_closed, at("2027-03-06T00:00:00Z"), 7);
+            let runs = |count| case.agenda(&Marks::default()).runs(case.after, case.after).take(count).count();
+            // Each fire that moves takes a step, and so does each that finds it in its way. There are 172,800 on these two days.
+            let steps = 2 * MOVES_WAITING_MAX as u64 + 100;
+            assert!(Budget::new(100).run(|| runs(1)).is_ok() && Budget::new(steps).run(|| runs(10)).is_ok(), "{}", case.json());
+        }
+    }
+}
+
+#[test]
+fn the_first_run_is_the_one_that_a_whole_walk_finds() {
+    let mut random = Random::new(seed());
+    for _ in 0..cases(300) {
+        let (mut case, mut history) = (Case::random(&mut random), History::default());
+        if random.chance(70) {
+            case.job.spec.when_closed = WhenClosed::Next;
+        }
+        let cut = case.after + random.within(0, 20 * 24) * HOUR_MS;
+        history.decide(&case, case.after, cut);
+        let agenda = case.agenda(&history.marks);
+        let walked = Vec::from_iter(agenda.clone().due_between(cut, case.to).between(cut, case.to).take(2));
+        let listed = Vec::from_iter(agenda.runs(cut, cut).map(|due| due.at).take(2).filter(|at| *at <= case.to));
+        assert_eq!(listed, walked, "{cut} {}", case.json());
     }
 }
 

@@ -102,7 +102,8 @@ macro_rules! promises {
             retention: [
                 old_runs_are_deleted_with_their_output, the_oldest_runs_above_the_limit_are_deleted,
                 pruning_goes_in_batches_until_nothing_is_left, the_number_of_runs_stays_exact,
-                replaced_revisions_are_pruned_with_the_history_of_their_time,
+                replaced_revisions_are_pruned_with_the_history_of_their_time, each_job_keeps_its_last_occurrences_whatever_their_age,
+                the_oldest_output_is_deleted_and_its_runs_say_so,
             ]
         }
     };

@@ -1,7 +1,9 @@
 //! Promises about the deletion of old history.
 
+use chrono_flow::model::limits::DAY_MS;
 use chrono_flow::model::{JobId, RunId, RunState, Stream};
 use chrono_flow::store::{RecordBatch, Retention, RunFilter, RunRecord, Store};
+use chrono_flow_store::{HistoryWriter, Spared};
 
 use super::{Harness, NO_STEP, NOON, all_jobs, change, deletion, job, open_fresh, part, record, record_page, reopen, run, run_id, spec};
 
@@ -88,6 +90,67 @@ pub async fn the_number_of_runs_stays_exact<H: Harness>() {
     assert_eq!(store.prune_runs(Retention { runs_max: Some(9), ..KEEP_ALL }).await, Ok(1));
     assert_eq!(store.prune_runs(Retention { runs_max: Some(9), ..KEEP_ALL }).await, Ok(0));
     assert_eq!(left(&*store, 10).await, (1..10).collect::<Vec<_>>());
+}
+
+pub async fn each_job_keeps_its_last_occurrences_whatever_their_age<H: Harness>()
+where
+    H::Store: HistoryWriter,
+{
+    let (_harness, store) = open_fresh::<H>().await;
+    change(&*store, 1, &[job(1, 1, &spec("rare")), job(2, 1, &spec("busy"))]).await;
+    // Runs 0 to 4 are of a rare job, and 5 is a retry of 4. Runs 6 to 11 are of a busy one, and 12 is of a job that is gone.
+    let of_day = |number: u64, job: i64, day: i64| run(number, JobId(job), NOON + day * DAY_MS, RunState::Succeeded);
+    let mut runs = Vec::from_iter((0..5).map(|number| of_day(number, 1, number as i64)));
+    runs.push(chrono_flow::model::Run { attempt: 2, ..of_day(5, 1, 4) });
+    runs.extend([3, 4, 40, 41, 42, 43].into_iter().zip(6..).map(|(day, number)| of_day(number, 2, day)));
+    runs.push(of_day(12, 3, 2));
+    record(&*store, 1, &runs).await;
+    for run in &runs {
+        record_page(&*store, run.id, vec![part(0, Stream::Stdout, b"a")]).await;
+    }
+    let prune = async |retention: Retention, since| {
+        let mut passed = None;
+        for _ in 0..100 {
+            let pruned = store.prune_sparing(retention, Spared { occurrences: 3, since }, passed).await.unwrap();
+            if pruned.is_done {
+                return left(&*store, 13).await;
+            }
+            passed = pruned.passed;
+        }
+        panic!("it does not end");
+    };
+    let by_age = Retention { older_than: Some(NOON + 30 * DAY_MS), runs_max: None, batch_max: 2 };
+    for _ in 0..2 {
+        assert_eq!(prune(by_age, None).await, [2, 3, 4, 5, 8, 9, 10, 11]);
+    }
+    assert_eq!(prune(Retention { runs_max: Some(1), ..by_age }, None).await, [2, 3, 4, 5, 9, 10, 11]);
+    record(&*store, 2, &[of_day(0, 1, 44)]).await;
+    record_page(&*store, run_id(0), vec![part(0, Stream::Stdout, b"a")]).await;
+    assert_eq!(prune(by_age, None).await, [0, 3, 4, 5, 9, 10, 11], "a new occurrence replaces the oldest");
+    assert_eq!(prune(by_age, by_age.older_than).await, [0, 9, 10, 11], "days that the user has set win");
+    assert_eq!(store.history_size().await.unwrap().runs, 4);
+}
+
+pub async fn the_oldest_output_is_deleted_and_its_runs_say_so<H: Harness>()
+where
+    H::Store: HistoryWriter,
+{
+    let (_harness, store) = open_fresh::<H>().await;
+    let ids = Vec::from_iter((0..10).map(|number| RunId::at(NOON + number * 1_000, 7)));
+    for (number, id) in (0..).zip(&ids) {
+        let run = run(0, JobId(1), NOON + number * 1_000, RunState::Succeeded);
+        record(&*store, 1, &[chrono_flow::model::Run { id: *id, output_bytes: 10_000, ..run }]).await;
+        let noise = Vec::from_iter((0..625).flat_map(|_| uuid::Uuid::new_v4().into_bytes()));
+        record_page(&*store, *id, vec![part(0, Stream::Stdout, &noise)]).await;
+    }
+    let size = store.history_size().await.unwrap();
+    assert!(size.runs == 10 && (100_000..110_000).contains(&size.output_bytes), "{size:?}");
+    let deleted = store.prune_output(35_000, "no room").await.unwrap();
+    assert_eq!(store.history_size().await.unwrap().output_bytes, size.output_bytes - deleted);
+    for (number, id) in ids.into_iter().enumerate() {
+        let found = (store.run(id).await.unwrap().unwrap().output_missing, store.output(id, 0, 10).await.unwrap().parts.is_empty());
+        assert_eq!(found, ((number < 4).then(|| "no room".to_owned()), number < 4), "run {number}");
+    }
 }
 
 /// There is one revision each second. It takes effect 100 ms after it was written.

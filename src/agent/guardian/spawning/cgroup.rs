@@ -118,7 +118,9 @@ impl Group {
             count.is_some_and(|count| count > 0)
         };
         match () {
-            () if counts("memory.events", "oom_kill ") => Some(Limit::Memory),
+            // `oom_kill` also counts the kills for the limit of a parent or of the machine. `oom` is only about the own limit.
+            () if counts("memory.events", "oom_kill ") && counts("memory.events", "oom ") => Some(Limit::Memory),
+            () if counts("memory.events", "oom_kill ") => Some(Limit::WorkerMemory),
             () if counts("pids.events", "max ") => Some(Limit::Processes),
             () => None,
         }
@@ -179,6 +181,8 @@ mod tests {
         assert_eq!(group.exceeded(), None);
         event("pids.events", "max 3\n");
         assert_eq!(group.exceeded(), Some(Limit::Processes));
+        event("memory.events", "low 0\nhigh 0\nmax 0\noom 0\noom_kill 1\noom_group_kill 1\n");
+        assert_eq!(group.exceeded(), Some(Limit::WorkerMemory));
         event("memory.events", "low 0\nhigh 0\nmax 7\noom 1\noom_kill 1\noom_group_kill 1\n");
         assert_eq!(group.exceeded(), Some(Limit::Memory));
         groups.remove(group);

@@ -4,7 +4,9 @@
 //! `privacy::hide_memory` closes that memory: processes of the user can't read or trace the child. Only `fs.suid_dumpable` 1 would allow
 //! it, and `privileges` refuses that setting.
 
-use std::ffi::{c_int, c_long};
+use std::ffi::c_int;
+
+use syscalls::{Errno, Sysno, syscall};
 
 use crate::users::User;
 
@@ -18,23 +20,26 @@ struct CapabilityHeader {
     pid: c_int,
 }
 
-/// Changes groups, group and user, and drops all capabilities of this process. Returns false if it fails, with the reason in errno.
+/// Changes groups, group and user, and drops all capabilities of this process.
 ///
 /// Only for a child that shares its parent's memory. It uses raw system calls, which change only the calling process. The functions of the
 /// C library would also change the parent's threads.
-pub(crate) fn become_user(user: &User) -> bool {
-    let (uid, gid) = (c_long::from(user.uid), c_long::from(user.gid));
+pub(crate) fn become_user(user: &User) -> Result<(), Errno> {
+    let (uid, gid) = (user.uid, user.gid);
     // SAFETY: the length of the list of groups is correct. The other calls take numbers, and two structures with the kernel's layout.
     unsafe {
-        let is_changed = libc::syscall(libc::SYS_setgroups, user.groups.len(), user.groups.as_ptr()) == 0
-            && libc::syscall(libc::SYS_setresgid, gid, gid, gid) == 0
-            && libc::syscall(libc::SYS_setresuid, uid, uid, uid) == 0;
+        syscall!(Sysno::setgroups, user.groups.len(), user.groups.as_ptr())?;
+        syscall!(Sysno::setresgid, gid, gid, gid)?;
+        syscall!(Sysno::setresuid, uid, uid, uid)?;
         // This kills the child if its keeper is killed, too. A change of the user resets it, so it comes last. A setuid program also does.
-        libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
+        let _ = syscall!(Sysno::prctl, libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
         // If the job runs as root, it keeps its capabilities. For other users, the kernel drops them only if the guardian is root.
         let header = CapabilityHeader { version: CAPABILITY_VERSION, pid: 0 };
-        is_changed && (user.uid == ROOT || libc::syscall(libc::SYS_capset, &raw const header, &raw const NO_CAPABILITIES) == 0)
+        if user.uid != ROOT {
+            syscall!(Sysno::capset, &raw const header, &raw const NO_CAPABILITIES)?;
+        }
     }
+    Ok(())
 }
 
 static NO_CAPABILITIES: [u32; 6] = [0; 6];

@@ -128,7 +128,7 @@ impl Keepers {
     }
 
     fn add(&mut self, order: *mut SpawnArea) -> io::Result<Pid> {
-        let (post, stack) = (Box::new(Post { shared: self.shared, order: AtomicPtr::new(order) }), Stack::new());
+        let (post, stack) = (Box::new(Post { shared: self.shared, order: AtomicPtr::new(order) }), Stack::new()?);
         let argument = std::ptr::from_ref::<Post>(&post).cast_mut().cast::<c_void>();
         // SAFETY: see the comment of this module.
         let pid = unsafe { libc::clone(keep, stack.top(), libc::CLONE_VM | libc::CLONE_FILES | libc::SIGCHLD, argument) };
@@ -256,7 +256,7 @@ fn wait_for_signal() {
     let signals: u64 = 1 << (libc::SIGCHLD - 1) | 1 << (WAKE.as_raw() - 1);
     let none = std::ptr::null::<c_void>();
     // SAFETY: the kernel's set of signals has 64 bits. Without the other two pointers, the call returns no details and has no time limit.
-    unsafe { libc::syscall(libc::SYS_rt_sigtimedwait, &raw const signals, none, none, size_of::<u64>()) };
+    let _ = unsafe { syscalls::syscall!(syscalls::Sysno::rt_sigtimedwait, &raw const signals, none, none, size_of::<u64>()) };
 }
 
 impl Shared {

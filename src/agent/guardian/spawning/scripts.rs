@@ -168,8 +168,8 @@ fn remove(dir: &Path) {
     let _ = as_user(is.uid(), is.gid(), || std::fs::remove_dir_all(dir)); // If it fails, the next guardian tries again.
 }
 
-/// Accesses files with the rights of this user. Not for the main thread.
-pub(super) fn as_user<T>(uid: u32, gid: u32, access: impl FnOnce() -> T) -> T {
+/// Accesses files with the rights of this user. On the main thread, the access must be one that can't hang.
+pub(crate) fn as_user<T>(uid: u32, gid: u32, access: impl FnOnce() -> T) -> T {
     // SAFETY: these calls take numbers, and change only this thread. Without the right to change the user, they do nothing.
     let become_user = |uid, gid| unsafe { (libc::setfsuid(uid).cast_unsigned(), libc::setfsgid(gid).cast_unsigned()) };
     let (uid, gid) = become_user(uid, gid);

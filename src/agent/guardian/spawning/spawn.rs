@@ -13,10 +13,11 @@
 //!
 //! Safety:
 //! - A child has its own stack, allocates nothing, and calls only thin wrappers of system calls.
-//! - It shares no changing data with the parent, except atomics and the C library's errno, which it writes only when a call fails.
+//! - It shares no changing data with the parent, except atomics. All children have the errno of the guardian, so they don't use it.
 //! - The guardian does not touch the child's slot (its strings and its stack) until the kernel reports that the child has left this memory,
 //!   by exec or by its end (CLONE_CHILD_CLEARTID in clone(2)).
 
+use std::convert::Infallible;
 use std::ffi::{c_char, c_int, c_void};
 use std::fs::File;
 use std::io;
@@ -25,6 +26,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use rustix::process::Pid;
+use syscalls::{Errno, Sysno, syscall};
 
 use crate::guardian::descendants::proc_table;
 use crate::guardian::messages::Hang;
@@ -44,6 +46,8 @@ const CHDIR_HANGS_AFTER_MS: u64 = 500;
 const EXEC_HANGS_AFTER_MS: u64 = 5_000;
 /// A child or a keeper needs a few hundred bytes, and more in a debug build. Pages that are not used cost nothing.
 const STACK_BYTES: usize = 64 * 1024;
+/// A whole number of pages on all machines.
+const GUARD_BYTES: usize = 64 * 1024;
 /// Linux shows times to programs in hundredths of a second (USER_HZ), regardless of its internal tick.
 const NANOS_PER_TICK: u64 = 10_000_000;
 
@@ -97,7 +101,8 @@ struct Start {
     _vectors: [Vec<*const c_char>; 3],
 }
 
-pub(crate) struct Stack(Box<[MaybeUninit<u128>]>);
+/// A mapping whose lowest part is a guard. So an overflow kills its process, and can't change the memory of the guardian.
+pub(crate) struct Stack(*mut c_void);
 
 /// The data that keeper and child read and write.
 pub(crate) struct SpawnArea {
@@ -163,7 +168,8 @@ impl Starts {
             return Err(Failure::Error { errno: libc::EAGAIN, text: format!("{STARTS_MAX} commands are already starting") });
         }
         let vectors = [command.programs(), command.argv(), command.envp()];
-        let (command, stack) = (Box::new(command), self.stacks.pop().unwrap_or_else(Stack::new));
+        let command = Box::new(command);
+        let stack = self.stacks.pop().map_or_else(Stack::new, Ok).map_err(|error| failure(error, "a new process"))?;
         let plan = Box::new(SpawnArea {
             stack: stack.top(),
             programs: vectors[0].as_ptr(),
@@ -351,96 +357,110 @@ impl SpawnArea {
 }
 
 impl Stack {
-    pub fn new() -> Stack {
-        Stack(Box::new_uninit_slice(STACK_BYTES / size_of::<u128>()))
+    pub fn new() -> io::Result<Stack> {
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_STACK;
+        // SAFETY: the kernel chooses an unused place, and the second call changes only a part of it.
+        unsafe {
+            let start = libc::mmap(std::ptr::null_mut(), GUARD_BYTES + STACK_BYTES, libc::PROT_NONE, flags, -1, 0);
+            let stack = (start != libc::MAP_FAILED).then(|| Stack(start)).ok_or_else(io::Error::last_os_error)?;
+            let is_usable = libc::mprotect(start.byte_add(GUARD_BYTES), STACK_BYTES, libc::PROT_READ | libc::PROT_WRITE) == 0;
+            if is_usable { Ok(stack) } else { Err(io::Error::last_os_error()) }
+        }
     }
 
-    /// Stacks grow downwards, so this is the end of the memory, as a multiple of 16.
+    /// Stacks grow downwards, so this is the end of the memory.
     pub fn top(&self) -> *mut c_void {
-        self.0.as_ptr_range().end.cast_mut().map_addr(|end| end & !15).cast()
+        self.0.wrapping_byte_add(GUARD_BYTES + STACK_BYTES)
     }
 }
 
-/// The code of the child, from clone to exec. Makes only async-signal-safe calls, which include reading a clock.
+impl Drop for Stack {
+    fn drop(&mut self) {
+        // SAFETY: the mapping belongs to this value, and its process has ended or left this memory.
+        unsafe { libc::munmap(self.0, GUARD_BYTES + STACK_BYTES) };
+    }
+}
+
+/// The code of the child, from clone to exec.
 extern "C" fn child(plan: *mut c_void) -> c_int {
-    // SAFETY: the plan exists as long as the child uses this memory, and only its atomics change. All pointers are null or point to C
-    // strings, and the vectors end with a null pointer.
+    // SAFETY: the plan exists as long as the child uses this memory, and only its atomics change.
+    let plan = unsafe { &*plan.cast::<SpawnArea>().cast_const() };
+    // SAFETY: this is the child of that plan.
+    let Err(errno) = unsafe { become_command(plan) };
+    fail(plan, errno.into_raw())
+}
+
+/// Makes only async-signal-safe calls, which include reading a clock.
+///
+/// # Safety
+///
+/// Only for the child. All pointers of the plan must be null or point to C strings, and its vectors must end with a null pointer.
+unsafe fn become_command(plan: &SpawnArea) -> Result<Infallible, Errno> {
+    let enter = |step| plan.step.store(step, Ordering::SeqCst);
+    // SAFETY: see above. The other arguments are numbers, and structures with the layout of the kernel.
     unsafe {
-        let plan = &*plan.cast::<SpawnArea>().cast_const();
-        let enter = |step| plan.step.store(step, Ordering::SeqCst);
         plan.after_ns.store(boottime_ns(), Ordering::Relaxed);
         enter(STEP_LIMITS);
-        if plan.entrance >= 0 && libc::write(plan.entrance, c"0".as_ptr().cast(), 1) != 1 {
-            fail(plan);
+        if plan.entrance >= 0 {
+            syscall!(Sysno::write, plan.entrance, c"0".as_ptr(), 1)?;
         }
-        let data_max = libc::rlimit { rlim_cur: plan.data_max_bytes, rlim_max: plan.data_max_bytes };
-        if plan.data_max_bytes != libc::RLIM_INFINITY && libc::setrlimit(libc::RLIMIT_DATA, &raw const data_max) != 0 {
-            fail(plan);
+        if plan.data_max_bytes != libc::RLIM_INFINITY {
+            let soft_and_hard = [plan.data_max_bytes; 2];
+            syscall!(Sysno::prlimit64, 0, libc::RLIMIT_DATA, &raw const soft_and_hard, 0)?;
         }
         enter(STEP_OUTPUT);
-        if libc::dup2(plan.output[0], libc::STDOUT_FILENO) < 0 || libc::dup2(plan.output[1], libc::STDERR_FILENO) < 0 {
-            fail(plan);
-        }
-        if plan.stdin >= 0 && libc::dup2(plan.stdin, libc::STDIN_FILENO) < 0 {
-            fail(plan);
+        for (own, standard) in
+            [(plan.output[0], libc::STDOUT_FILENO), (plan.output[1], libc::STDERR_FILENO), (plan.stdin, libc::STDIN_FILENO)]
+        {
+            if own >= 0 && own != standard {
+                syscall!(Sysno::dup3, own, standard, 0)?;
+            }
         }
         // Before Linux 5.9, this call does not exist. But all descriptors are close-on-exec anyway.
-        libc::syscall(libc::SYS_close_range, libc::STDERR_FILENO + 1, c_int::MAX, 0);
+        let _ = syscall!(Sysno::close_range, libc::STDERR_FILENO + 1, c_int::MAX, 0);
         enter(STEP_GROUP);
-        if libc::setpgid(0, 0) != 0 {
-            fail(plan);
-        }
+        syscall!(Sysno::setpgid, 0, 0)?;
         enter(STEP_USER);
-        if !plan.user.is_null() && !credentials::become_user(&*plan.user) {
-            fail(plan);
-        }
+        plan.user.as_ref().map_or(Ok(()), credentials::become_user)?;
         enter(STEP_SCRIPT);
-        if let Some(Err(errno)) = plan.script.as_ref().map(Script::write) {
-            fail_with(plan, errno.raw_os_error());
-        }
+        plan.script.as_ref().map_or(Ok(()), Script::write).map_err(|errno| Errno::new(errno.raw_os_error()))?;
         if let Some(values) = plan.values.as_ref() {
             values.create_dir();
         }
         // Done as the new user: if that user can't enter the directory, the command can't either.
         enter(STEP_CWD);
-        if !plan.cwd.is_null() && libc::chdir(plan.cwd) != 0 {
-            let is_missing_home = plan.is_cwd_home && *libc::__errno_location() == libc::ENOENT;
-            if !is_missing_home || libc::chdir(c"/".as_ptr()) != 0 {
-                fail(plan);
-            }
+        if !plan.cwd.is_null() {
+            match syscall!(Sysno::chdir, plan.cwd) {
+                Err(Errno::ENOENT) if plan.is_cwd_home => syscall!(Sysno::chdir, c"/".as_ptr())?,
+                entered => entered?,
+            };
         }
         enter(STEP_DEADLINE);
         if boottime_ms() > plan.deadline_boot_ms {
-            fail(plan);
+            return Err(Errno::ETIME);
         }
         enter(STEP_EXEC);
         if plan.is_given_up.load(Ordering::SeqCst) {
-            fail(plan);
+            return Err(Errno::ECANCELED);
         }
         let mut none = MaybeUninit::uninit();
         libc::sigemptyset(none.as_mut_ptr());
         libc::sigprocmask(libc::SIG_SETMASK, none.as_ptr(), std::ptr::null_mut());
-        let (mut program, mut errno) = (plan.programs, libc::ENOENT);
+        let (mut program, mut errno) = (plan.programs, Errno::ENOENT);
         while !(*program).is_null() {
-            libc::execve(*program, plan.argv, plan.envp);
             // The next directory may have the program. "Permission denied" explains more than "not found", so it is kept.
-            match *libc::__errno_location() {
-                libc::ENOENT | libc::ENOTDIR => {}
-                other => errno = other,
+            match syscall!(Sysno::execve, *program, plan.argv, plan.envp) {
+                Ok(_) | Err(Errno::ENOENT | Errno::ENOTDIR) => {}
+                Err(other) => errno = other,
             }
             program = program.add(1);
         }
-        fail_with(plan, errno)
+        Err(errno)
     }
 }
 
-/// Notes the failed step with the error of the last call, and ends the child.
-fn fail(plan: &SpawnArea) -> ! {
-    // SAFETY: the address of errno is always valid.
-    fail_with(plan, unsafe { *libc::__errno_location() })
-}
-
-fn fail_with(plan: &SpawnArea, errno: i32) -> ! {
+/// Notes the error of the current step, and ends the child.
+fn fail(plan: &SpawnArea, errno: i32) -> ! {
     plan.errno.store(errno, Ordering::Relaxed);
     plan.has_failed.store(true, Ordering::Release);
     // SAFETY: _exit ends only this process, and runs no code of the guardian.

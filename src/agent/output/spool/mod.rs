@@ -12,6 +12,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use uuid::Uuid;
@@ -20,11 +21,15 @@ pub use batch::{BATCH_BYTES, Batch, append_part};
 pub use file::{Keep, PageReader, SpoolFile};
 
 use chrono_flow_model::RunId;
+use chrono_flow_platform::os::disk::Room;
 
 /// From this fill level, the worker declines new runs. The rest is for running ones.
 const DECLINE_PERCENT: u64 = 80;
 /// Below this fill level, it accepts runs again.
 const ACCEPT_PERCENT: u64 = 70;
+/// With less room than this, the journal may not be able to note the end of a run.
+const DISK_FULL_BYTES: u64 = 64 << 10;
+const DISK_LOOK_EVERY: Duration = Duration::from_millis(500);
 
 pub struct Spool {
     dir: PathBuf,
@@ -34,6 +39,8 @@ pub struct Spool {
     inline: u64,
     inline_bytes_max: u64,
     is_declining: bool,
+    /// The last look at the disk, and whether it was full.
+    disk: Option<(Instant, bool)>,
 }
 
 impl Spool {
@@ -45,7 +52,7 @@ impl Spool {
         for entry in fs::read_dir(&dir).with_context(|| format!("can't read {}", dir.display()))?.flatten() {
             file::refuse_newer(&entry.path())?;
         }
-        Ok(Spool { dir, bytes_max, used: 0, inline: 0, inline_bytes_max, is_declining: false })
+        Ok(Spool { dir, bytes_max, used: 0, inline: 0, inline_bytes_max, is_declining: false, disk: None })
     }
 
     pub fn path(&self, run: RunId) -> PathBuf {
@@ -90,6 +97,9 @@ impl Spool {
                 format!("the spool of the worker has reached its limit of {} bytes", self.bytes_max),
             ));
         }
+        if Room::of(&self.dir).is_some_and(|room| room.for_output() == 0) {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk of the worker is nearly full"));
+        }
         Ok(())
     }
 
@@ -127,6 +137,12 @@ impl Spool {
 
     /// The reason why the worker declines new runs, if it does.
     pub fn trouble(&mut self) -> Option<String> {
+        if self.disk.is_none_or(|(looked_at, _)| looked_at.elapsed() >= DISK_LOOK_EVERY) {
+            self.disk = Some((Instant::now(), Room::of(&self.dir).is_some_and(|room| room.free < DISK_FULL_BYTES)));
+        }
+        if self.disk.is_some_and(|(_, is_full)| is_full) {
+            return Some("the disk with its data directory is full".into());
+        }
         let percent = if self.is_declining { ACCEPT_PERCENT } else { DECLINE_PERCENT };
         self.is_declining = self.used >= self.bytes_max / 100 * percent;
         self.is_declining

@@ -78,6 +78,11 @@ pub fn meant(api: &Api, typed: &str, which: Which) -> Result<Meant, Failure> {
     }
 }
 
+fn deleted_up_to(api: &Api, found: &Found) -> Option<String> {
+    let answer = api.get(format!("{}/runs?limit=1&until=1970-01-02T00:00:00Z", found.path())).ok()?;
+    answer.header(chrono_flow_api::views::runs::DELETED_UP_TO_HEADER).map(str::to_owned)
+}
+
 /// The latest run of a job that is due and was not skipped, or the one before.
 fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<String, Failure> {
     let runs = newest_runs(api, found)?;
@@ -87,7 +92,10 @@ fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<Str
     };
     let now = wall_now();
     let run = runs.iter().filter(|run| !is_coming(run, now)).nth(index);
-    let mut run = run.ok_or_else(|| Failure::Failed(format!("{} {missing}", found.shown())))?;
+    let mut run = run.ok_or_else(|| match deleted_up_to(api, found) {
+        Some(at) => Failure::Failed(format!("{} has no such run in the history. Runs up to {at} were deleted as old", found.shown())),
+        None => Failure::Failed(format!("{} {missing}", found.shown())),
+    })?;
     let waits = which == Which::Printed && run.started_at.is_none() && !is_final(run);
     let mut retry = String::new();
     if let Some(failed) = runs.iter().find(|failed| waits && Some(failed.id) == run.retry_of) {

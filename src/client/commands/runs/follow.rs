@@ -12,6 +12,7 @@ use crate::cli::StreamName;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::events;
+use chrono_flow_api::views::summaries::RunSummary;
 
 use super::describe::is_final;
 use super::terminal::Printer;
@@ -29,16 +30,22 @@ const CHUNK_BYTES: usize = 64 * 1024;
 pub fn so_far(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
     let mut reader = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
     let mut chunk = vec![0; CHUNK_BYTES];
-    let mut printer = Printer::new(screen);
+    let (mut printer, mut is_empty) = (Printer::new(screen), true);
     loop {
         let bytes = reader
             .read(&mut chunk)
             .map_err(|error| Failure::Unreachable(format!("the connection was lost while reading the output: {error}")))?;
         if bytes == 0 {
-            return Ok(0);
+            break;
         }
+        is_empty = false;
         printer.out(&chunk[..bytes])?;
     }
+    let run = is_empty.then(|| api.get(format!("/runs/{id}")).and_then(|answer| answer.read::<RunSummary>()).ok()).flatten();
+    if let Some(why) = run.and_then(|run| run.output_missing) {
+        note(format_args!("The output of this run is missing: {why}."));
+    }
+    Ok(0)
 }
 
 /// Follows the output until the run has ended. Returns the run in the last event.

@@ -81,9 +81,6 @@ impl FlowsApi for EngineHandle {
     fn related(&self, relation: Relation<'_>) -> Vec<String> {
         let ledger = self.inner.shared.ledger();
         match relation {
-            Relation::Orphans => {
-                names(&ledger, ledger.tied_jobs().map(|(job, _)| job).filter(|job| !ledger.deleted_links(*job).is_empty()))
-            }
             Relation::Dependants(job) => names(&ledger, ledger.dependants_of(job)),
             Relation::Deleted(job) => ledger.deleted_links(job),
             Relation::Later(job) => names(&ledger, ledger.later_steps(job)),

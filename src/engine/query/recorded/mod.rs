@@ -7,8 +7,9 @@ pub mod open_runs;
 use serde::Serialize;
 
 use chrono_flow_ledger::{Ledger, Restored, SettingsOrigin};
-use chrono_flow_model::settings::{AUDIT_NEWEST, Backup, INVITED_WORKER, RESTORED, SETTINGS_ORIGIN, backup_of};
-use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
+use chrono_flow_model::settings::{AUDIT_NEWEST, Backup, RESTORED, SETTINGS_ORIGIN, UNREADABLE_JOBS, backup_of};
+use chrono_flow_model::worker::Stay;
+use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerInfo};
 use chrono_flow_store::RestoreMark;
 use chrono_flow_store::seal::{self, Opened, Settings};
 
@@ -60,17 +61,22 @@ pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
     origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(seal::in_words).collect()
 }
 
+/// The ids of the jobs that this ledger could not import, in its first week.
+pub fn unreadable_jobs(ledger: &Ledger, now: UnixMs) -> Option<String> {
+    ledger.setting(UNREADABLE_JOBS.name, "").filter(|_| now.since(ledger.founded_at()) < 7 * MISSING_SHOWN_MS).map(|ids| ids.to_string())
+}
+
 /// The invited workers of a backup that have not come to the resumed cluster. `takes_workers` is false for a server without a port.
 pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, now: UnixMs) -> Option<Trouble> {
     ledger.restored()?.resumed_after.filter(|after| (0..MISSING_SHOWN_MS).contains(&now.since(*after)))?;
-    let invited = ledger.settings_of(INVITED_WORKER.name).map(|(name, _)| WorkerId(name.to_owned()));
-    let away = invited.filter(|id| !ledger.is_revoked(id) && !known.iter().any(|worker| worker.id == *id));
+    let invited = ledger.members_by_invitation().filter(|(_, invited)| invited.stay != Some(Stay::Temporary)).map(|(id, _)| id);
+    let away = invited.filter(|id| !known.iter().any(|worker| worker.id == *id));
     let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
     let advice =
         if takes_workers { "Start them, with --controllers if the address has changed" } else { "Start this server with --rpc-listen" };
     let found = trouble("workers_not_returned", &format!("these invited workers are not connected after the restore: {names}"))
         .means("They get no runs. Commands that still run there are unknown, so a new run may start beside them.")
-        .advise_command(&format!("{advice}. If one is gone for good"), "worker revoke NAME");
+        .advise_command(&format!("{advice}. If one is gone for good"), "worker forget NAME");
     Some(Trouble { since: now, ..found })
 }
 

@@ -22,11 +22,16 @@ const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
 /// `GET /invitations`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
     context.engine.catch_up().await;
+    reply::json(StatusCode::OK, &listed(&context))
+}
+
+pub fn listed(context: &Context) -> Vec<ListedInvitation> {
     let now = context.now_to_show();
-    let view = |(invitation, joined)| ListedInvitation::new(invitation, joined, now);
+    let authorities = context.engine.authorities();
+    let view = |(invitation, joined)| ListedInvitation::new(invitation, joined, &authorities, now);
     let mut views: Vec<ListedInvitation> = context.engine.invitations().into_iter().map(view).collect();
     views.sort_by_key(|view| (view.worker.clone(), view.expires_at));
-    reply::json(StatusCode::OK, &views)
+    views
 }
 
 /// `POST /workers/{worker}/invitation`
@@ -37,7 +42,7 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
 
 /// Checks and stores a new invitation.
 pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> Result<InvitationView, Problem> {
-    let NewInvitation { mut folders, labels, uses, expires_at } = wish;
+    let NewInvitation { mut folders, labels, uses, expires_at, stay } = wish;
     if !WorkerId::is_name(&worker) || worker.strip_suffix('*').unwrap_or(&worker).contains('*') {
         let allowed = "the --node-id of a worker, or the start of it and `*`";
         return Err(Misfit::value("worker", format!("`{worker}`"), allowed).into());
@@ -51,7 +56,7 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
         *folder = context.engine.folder_meant(&folder_path(folder, "folders")?).await.into();
     }
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
-    let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
+    let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at, stay, ..Invitation::default() };
     let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;
     let members = || context.engine.cluster().members.into_iter().map(|member| member.address).collect();
     let controllers = Directions::of(&invitation).map_or_else(members, |directions| directions.controllers);
@@ -61,6 +66,10 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
 /// `DELETE /workers/{worker}/invitation`
 pub async fn revoke(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    context.engine.revoke_worker(WorkerId(request.path_value().to_owned()), context.caller.requester(None)).await?;
+    let (worker, requester) = (WorkerId(request.path_value().to_owned()), context.caller.requester(None));
+    match request.query.boolean("keep_invitation")? {
+        Some(true) => context.engine.revoke_only_worker(worker, requester).await?,
+        _ => context.engine.revoke_worker(worker, requester).await?,
+    }
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }

@@ -73,9 +73,10 @@ impl Gauges {
         let others = cluster.members.iter().map(|member| (member.id.to_string(), f64::from(member.reachable))).collect::<Vec<_>>();
         let mut troubles: Vec<(&str, f64)> = Vec::new();
         for trouble in &cluster.troubles {
+            let subjects = trouble.subjects.len().max(1) as f64;
             match troubles.iter_mut().find(|(code, _)| *code == trouble.code) {
-                Some((_, count)) => *count += 1.0,
-                None => troubles.push((trouble.code, 1.0)),
+                Some((_, count)) => *count += subjects,
+                None => troubles.push((trouble.code, subjects)),
             }
         }
         self.one("chrono_flow_ready", "Whether this controller is ready.", f64::from(cluster.is_ready()))?;

@@ -94,6 +94,11 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
         let next = query.with_cursor(&next.to_string());
         reply::set(&mut response, LINK, &format!("<{path}?{next}>; rel=\"next\""));
     }
+    if let Some(job) = job.filter(|_| page.runs.is_empty())
+        && let Some(at) = context.store.deleted_up_to(job).await
+    {
+        reply::set(&mut response, HeaderName::from_static(chrono_flow_api::views::runs::DELETED_UP_TO_HEADER), &at.to_string());
+    }
     if let Some(at) = page.searched_to {
         reply::set(&mut response, HeaderName::from_static(SEARCHED_TO_HEADER), &at.to_string());
     }

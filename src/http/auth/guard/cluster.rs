@@ -1,24 +1,15 @@
 //! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
-use chrono_flow_api::documents::fields::some_of;
-use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Relation, Requester};
+use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Requester};
+use chrono_flow_model::trouble::{LISTED_MAX, grouped};
 use chrono_flow_model::{NodeId, Trouble, UnixMs};
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{JobFilter, StoreError};
 
 use super::checks::{EngineGuard, Outcome};
 
-/// The troubles that name or count the jobs or settings of any folder.
-const TROUBLES_OF_JOBS: [&str; 8] = [
-    "lock_missing",
-    "calendar_missing",
-    "settings_unreadable",
-    "settings_missing",
-    "target_unreached",
-    "jobs_unreadable",
-    "runs_unexplained",
-    "time_zones_outdated",
-];
+/// The troubles that name or count the jobs or settings of any folder, or that help an attacker.
+const HIDDEN_FROM_TEAMS: [&str; 5] = ["settings_unreadable", "settings_missing", "jobs_unreadable", "secret_readable", "invitation_ends"];
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {
@@ -39,19 +30,17 @@ impl EngineGuard {
         }
         cluster.database = cluster.database.filter(|_| self.sees_all());
         self.show_target_troubles(&mut cluster.troubles);
+        cluster.troubles = grouped(cluster.troubles, LISTED_MAX);
         cluster
     }
 
     /// The part of a trouble that a caller with roles on some folders may see.
     fn own_part(&self, trouble: Trouble) -> Option<Trouble> {
         match trouble.code {
-            "parent_deleted" => {
-                let all = self.engine.read(|engine| engine.related(Relation::Orphans));
-                let own = some_of(all.iter().filter(|name| self.sees_name(name)).map(|name| format!("`{name}`")));
-                (!own.is_empty()).then(|| Trouble { summary: format!("Some jobs depend on deleted jobs: {own}."), ..trouble })
-            }
+            _ if trouble.of_jobs.is_some() => trouble.for_team(|job| self.sees_name(job)),
+            "token_ends" => (trouble.subject.as_deref() == self.caller.token.as_deref()).then_some(trouble),
             "calendar_ends" | "calendar_ended" => self.sees_calendar(trouble.subject.as_ref()?).then_some(trouble),
-            code => (!TROUBLES_OF_JOBS.contains(&code)).then_some(trouble),
+            code => (!HIDDEN_FROM_TEAMS.contains(&code)).then_some(trouble),
         }
     }
 

@@ -108,6 +108,12 @@ impl StoreGuard {
         }
     }
 
+    /// The time of the newest deleted run, if runs of this job may be among the deleted ones.
+    pub async fn deleted_up_to(&self, job: JobId) -> Option<UnixMs> {
+        let created_at = self.guard.job(job)?.created_at;
+        self.guard.store.deleted_up_to().await.ok()?.filter(|up_to| *up_to >= created_at)
+    }
+
     pub async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {
         match jobs.iter().copied().filter(|job| self.guard.sees(*job)).collect::<Vec<_>>() {
             seen if seen.is_empty() => Ok(Vec::new()),

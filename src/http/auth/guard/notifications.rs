@@ -29,14 +29,17 @@ impl EngineGuard {
         self.as_admin()?.test_target(name, requester).await
     }
 
-    /// Admins get the reason why a target fails. Targets can be limited to folders, so their troubles need a role on everything.
+    /// Admins get the reason why a target fails. Teams learn only that one fails which they may use.
     pub(super) fn show_target_troubles(&self, troubles: &mut Vec<Trouble>) {
-        troubles.retain(|trouble| self.sees_all() || !trouble.code.starts_with("target_"));
+        let usable = std::cell::LazyCell::new(|| self.notifications().targets);
+        troubles.retain(|trouble| match trouble.code {
+            "target_failing" => self.sees_all() || usable.iter().any(|(name, ..)| Some(name) == trouble.subject.as_ref()),
+            "target_losing" | "target_untested" => self.sees_all(),
+            _ => true,
+        });
         let has_reason = |trouble: &&mut Trouble| self.caller.may_do_all() && matches!(trouble.code, "target_failing" | "target_losing");
-        let mut targets = None;
         for trouble in troubles.iter_mut().filter(has_reason) {
-            let targets = targets.get_or_insert_with(|| self.notifications().targets);
-            let state = targets.iter().find(|(name, ..)| Some(name) == trouble.subject.as_ref());
+            let state = usable.iter().find(|(name, ..)| Some(name) == trouble.subject.as_ref());
             if let Some(why) = state.and_then(|(.., state)| state.trouble.as_deref()) {
                 trouble.summary = format!("{}: {}.", trouble.summary.trim_end_matches('.'), why.trim_end_matches('.'));
             }

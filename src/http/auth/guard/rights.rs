@@ -13,6 +13,11 @@ impl EngineGuard {
         self.engine.get()?.token(id).await
     }
 
+    /// Like `token`, this comes before the caller is known.
+    pub fn note_token_use(&self, id: &str, token: &Token) {
+        self.engine.read(|engine| engine.note_token_use(id, token));
+    }
+
     /// The identity providers that access rules name.
     pub async fn issuers(&self) -> Outcome<Vec<Box<str>>> {
         Ok(self.engine.get()?.access_rules().await?.into_iter().filter_map(|rule| rule.issuer).collect())

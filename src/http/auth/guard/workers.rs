@@ -32,6 +32,14 @@ impl EngineGuard {
         self.as_admin().map(|engine| engine.invitations()).unwrap_or_default()
     }
 
+    pub fn authorities(&self) -> Vec<String> {
+        self.engine.read(|engine| engine.authorities())
+    }
+
+    pub async fn revoke_only_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
+        self.to_change(INVITATION, &worker.0)?.revoke_only_worker(worker, requester).await
+    }
+
     pub async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
         self.to_change(INVITATION, &worker.0)?.revoke_worker(worker, requester).await
     }

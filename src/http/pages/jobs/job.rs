@@ -74,6 +74,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         clock_changes: ahead.clock_changes.into_iter().map(|change| change.in_words).collect(),
         paused_by: context.engine.paused_by(&job.spec.name),
         runs: &runs,
+        deleted_up_to: if runs.is_empty() && tab == Tab::Runs { context.store.deleted_up_to(job.id).await } else { None },
         occurrence: context.engine.last_occurrences(&[job.id]).await?.pop(),
         occurrences: &occurrences,
         last: last_runs.newest.remove(&job.id),

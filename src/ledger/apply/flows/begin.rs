@@ -6,12 +6,12 @@ use std::sync::Arc;
 use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::groups::{End, Group, GroupId, Member, Seat, derived_id};
-use crate::state::{Ledger, OpenRun};
+use crate::state::{Ledger, OpenRun, Session};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::worker::selects;
-use chrono_flow_model::{JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
+use chrono_flow_model::worker::{Stay, selects};
+use chrono_flow_model::{InvitedWorker, JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
 
 use super::graph::reached;
 
@@ -76,13 +76,25 @@ impl Ledger {
     }
 
     /// The workers that get a part with `each_worker`, by name. Silent and drained ones count, so that they are on record.
+    /// Temporary ones that have left don't.
     pub fn workers_for(&self, job: &JobSpec) -> Vec<WorkerId> {
         let newest: BTreeMap<_, _> = self.sessions.values().map(|session| (&session.worker, session)).collect();
         let is_allowed =
             |worker| self.invited_worker(worker).is_none_or(|it| it.key.is_some() && invitation::allow(&it.limits.folders, &job.name));
-        let able = newest.into_values().filter(|session| session.slots > 0 && is_allowed(&session.worker));
+        let has_left = |session: &Session| session.ended_at.is_some() && self.stay_of(&session.worker) == Stay::Temporary;
+        let able = newest.into_values().filter(|session| session.slots > 0 && is_allowed(&session.worker) && !has_left(session));
         let matching = able.filter(|session| selects(&job.worker_selector, &session.worker, &self.labelled(session).labels));
-        matching.map(|session| session.worker.clone()).collect()
+        let mut workers = Vec::from_iter(matching.map(|session| session.worker.clone()));
+        for (worker, InvitedWorker { limits, .. }) in self.never_returned() {
+            let mut labels = limits.labels.clone();
+            for (name, value) in self.label_overrides(&worker) {
+                labels.remove(&name);
+                labels.extend(value.map(|value| (name, value)));
+            }
+            workers.extend((limits.allow(&job.name) && selects(&job.worker_selector, &worker, &labels)).then_some(worker));
+        }
+        workers.sort();
+        workers
     }
 
     /// Turns a run into a group of parts. `room` is the number of shards that keeps the workers busy.

@@ -13,6 +13,8 @@ use super::rule::{Rule, Verdict};
 
 /// A search for a move to an earlier day looks at this many fires of a stretch. Without a limit, a walk can take quadratic time.
 const SEARCHED_MAX: usize = 16;
+/// The search for the first run passes this many stretches. Each closed day is one.
+const STRETCHES_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
 pub struct Agenda {
@@ -153,6 +155,41 @@ impl Agenda {
     pub(super) fn taken_until(&self, after: UnixMs, to: UnixMs, shift_ms: i64) -> UnixMs {
         let vacated = self.marks.moves_from.get_next(&(after + shift_ms + 1));
         self.fires.repeats_until(after, vacated.map_or(to, |(at, _)| to.min(*at - shift_ms - 1)), shift_ms)
+    }
+
+    /// An instant in `after..=to`, up to which no fire of a stretch after `after` finds a run `shift_ms` later.
+    pub(super) fn free_until(&self, after: UnixMs, to: UnixMs, shift_ms: i64) -> UnixMs {
+        let twin = self.fires.next_after(after + shift_ms).filter(|_| self.fires.may_repeat(shift_ms));
+        let to = twin.map_or(to, |twin| to.min(twin - shift_ms - 1));
+        let mut origins = self.marks.landing_after(after + shift_ms).map(|moved| moved.to - shift_ms).take_while(|origin| *origin <= to);
+        origins.find(|origin| self.fires.has(*origin)).map_or(to, |origin| origin - 1)
+    }
+
+    /// The first run after `after`, found with one step for each closed day. None if only a walk can tell.
+    pub(super) fn first_run(&self, mut after: UnixMs) -> Option<Due> {
+        let moves_on = self.rule.as_ref()?.when_closed == WhenClosed::Next;
+        if !moves_on || !self.marks.skips.is_empty() || self.marks.moves_from.get_next(&(after + 1)).is_some() {
+            return None;
+        }
+        let mut first = self.marks.landing_after(after).next().map(|moved| Due { at: moved.to, moved_from: Some(moved.from) });
+        let mut waiting = self.marks.landing_after(after).count() as u64;
+        for _ in 0..STRETCHES_MAX {
+            let Some(own) = self.fires.next_after(after).filter(|own| first.is_none_or(|first| *own < first.at)) else { return first };
+            let (verdict, last) = self.judge(own);
+            match verdict {
+                Verdict::Open => return Some(Due { at: own, moved_from: None }),
+                Verdict::Move { to, .. } => {
+                    if first.is_none_or(|first| to < first.at) && !self.is_taken(to) {
+                        // The earlier fires may have used up the room for moves.
+                        first = Some((waiting < MOVES_WAITING_MAX as u64).then_some(Due { at: to, moved_from: Some(own) })?);
+                    }
+                    waiting += self.fires.count_between(own - 1, last);
+                }
+                Verdict::NoFire | Verdict::Closed | Verdict::TooFar | Verdict::OutsideLife => {}
+            }
+            after = last;
+        }
+        None
     }
 
     /// The first instant in (`after`, `to`] to which a later fire moves back, and that fire. Without a fire: the search has stopped there.

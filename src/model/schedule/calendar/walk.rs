@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crate::budget;
 use crate::limits::{DAY_MS, MOVE_DAYS_MAX, MOVES_WAITING_MAX};
 use crate::schedule::fires::JobFires;
 use crate::testing::mutation::{self, Mutation};
@@ -44,20 +45,23 @@ impl Entry {
 impl Agenda {
     /// The fates in (`after`, `to`]. All earlier fires must have theirs.
     pub fn walk(self, after: UnixMs, to: UnixMs) -> impl Iterator<Item = Entry> {
-        Walk { agenda: self, after, to, found: VecDeque::new(), barren: None }
+        Walk { agenda: self, after, to, found: VecDeque::new(), barren: None, waiting: None }
     }
 
     /// The runs after `after`. Fires that get their fate after `decided_up_to` may move there.
     pub fn runs(self, decided_up_to: UnixMs, after: UnixMs) -> impl Iterator<Item = Due> {
         let start = decided_up_to.clamp(after - i64::from(MOVE_DAYS_MAX + 2) * DAY_MS, after);
-        self.walk(start, UnixMs::MAX).flat_map(move |entry| {
+        // Lists ask only for the first run of each job.
+        let first = self.next_decision(start).is_none_or(|next| next > after).then(|| self.first_run(after)).flatten();
+        let all = self.walk(start, UnixMs::MAX).flat_map(move |entry| {
             let moved_from = if let Entry::Landed(moved) = &entry { Some(moved.from) } else { None };
             let (fires, mut at) = (entry.into_due(), after);
             std::iter::from_fn(move || {
                 at = fires.as_ref()?.next_after(at)?;
                 Some(Due { at, moved_from })
             })
-        })
+        });
+        first.into_iter().chain(all.skip(first.is_some().into()))
     }
 
     /// The runs in (`after`, `to`]. All earlier fires must have their fates.
@@ -73,6 +77,8 @@ struct Walk {
     found: VecDeque<Entry>,
     /// The time of the first step since the last run, and the number of these steps.
     barren: Option<(UnixMs, u32)>,
+    /// An instant, and the number of moves that land after it. Counted when it is first needed.
+    waiting: Option<(UnixMs, usize)>,
 }
 
 impl Iterator for Walk {
@@ -83,6 +89,7 @@ impl Iterator for Walk {
             return Some(Entry::Due(self.agenda.fires.within(std::mem::replace(&mut self.after, self.to), self.to)));
         }
         while self.found.is_empty() && self.after < self.to {
+            budget::spend();
             self.after = self.step()?;
             let (since, steps) = self.barren.get_or_insert((self.after, 0));
             *steps = steps.saturating_add(1);
@@ -126,18 +133,34 @@ impl Walk {
     fn move_fire(&mut self, from: UnixMs, to: UnixMs) -> Arc<Move> {
         let moved = Arc::new(self.agenda.moved(from, to));
         self.agenda.marks.add(&moved);
+        if let Some((_, count)) = self.waiting.as_mut().filter(|(counted_after, _)| to > *counted_after) {
+            *count += 1;
+        }
         self.found.push_back(Entry::Moved(moved.clone()));
         moved
     }
 
+    /// Whether the fire at this instant may wait for a later one. The instants of the calls must not go back.
+    fn has_room(&mut self, own: UnixMs) -> bool {
+        let marks = &self.agenda.marks;
+        if marks.moves_to.len() < MOVES_WAITING_MAX {
+            return true;
+        }
+        let count = match self.waiting {
+            Some((counted_after, count)) => count - marks.landing_after(counted_after).take_while(|moved| moved.to <= own).count(),
+            None => marks.landing_after(own).count(),
+        };
+        self.waiting = Some((own, count));
+        count < MOVES_WAITING_MAX
+    }
+
     /// Decides the fire `own`, and those up to `last` that share its fate. Returns the instant up to which it has decided.
     fn decide(&mut self, own: UnixMs, last: UnixMs, verdict: Verdict) -> UnixMs {
+        let may_wait = matches!(verdict, Verdict::Move { to, .. } if to > own) && self.has_room(own);
         let Walk { agenda, after, .. } = &*self;
         let closed = |last| {
             (last, Reason::Calendar, agenda.say(|rule| rule.skipped(own, verdict, agenda.marks.moves_to.len() >= MOVES_WAITING_MAX)))
         };
-        let has_room =
-            || agenda.marks.moves_to.len() < MOVES_WAITING_MAX || agenda.marks.landing_after(own).nth(MOVES_WAITING_MAX - 1).is_none();
         let (last, reason, cause) = match verdict {
             _ if agenda.marks.moves_from.contains_key(&own) && !mutation::is(Mutation::ForgetsEarlyMove) => return own,
             Verdict::NoFire => return last,
@@ -153,13 +176,9 @@ impl Walk {
                 let place = agenda.say(|rule| format!("{}; the run would move to {}", rule.closure(own), rule.place(own, to)));
                 (last, Reason::Superseded, format!("{place}, where the job has a run already"))
             }
-            Verdict::Move { to, .. } if to > own && has_room() => return self.move_fire(own, to).from,
+            Verdict::Move { to, .. } if may_wait => return self.move_fire(own, to).from,
             // Too many moves wait. Or the walk has passed that instant without this move, so an edit came in between.
-            Verdict::Move { to, is_shift } => {
-                let taken =
-                    agenda.marks.landing_after(to).next().map(|moved| moved.to).into_iter().chain(agenda.fires.next_after(to)).min();
-                closed(taken.filter(|_| is_shift).map_or(last, |taken| last.min(taken + own.since(to) - 1)))
-            }
+            Verdict::Move { to, is_shift: true } => closed(agenda.free_until(own, last, to.since(own))),
             _ => closed(last),
         };
         self.found.push_back(Entry::Skipped { fires: agenda.fires.within(*after, last), reason, cause });

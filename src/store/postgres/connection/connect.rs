@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use deadpool_postgres::{Connect, Manager, ManagerConfig, Object, Pool, PoolError, RecyclingMethod, Runtime};
 use futures::future::BoxFuture;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
+
+use chrono_flow_platform::os::threads::{is_for_requests, off_requests};
 use tokio_postgres::{Client, Config, Row};
 
 use super::error::{Fault, Outcome};
@@ -40,12 +43,17 @@ pub(crate) fn pool(connector: Arc<Connector>, connections_max: usize) -> Result<
     pool.runtime(Runtime::Tokio1).build().map_err(|error| StoreError::Internal(format!("the pool can't be built: {error}")))
 }
 
+fn all_busy() -> StoreError {
+    StoreError::Unavailable(format!("all connections were busy for {POOL_WAIT_MS_MAX} ms"))
+}
+
 struct Logins(Arc<Connector>);
 
 impl Connect for Logins {
     fn connect(&self, _: &Config) -> BoxFuture<'_, std::result::Result<(Client, JoinHandle<()>), tokio_postgres::Error>> {
         Box::pin(async {
-            self.0.open().await.map(|Connection { client, task }| (client, task)).map_err(|failure| {
+            let connector = self.0.clone();
+            off_requests(async move { connector.open().await }).await.map(|Connection { client, task }| (client, task)).map_err(|failure| {
                 LOGIN_FAILURE.with(|slot| slot.set(Some(failure)));
                 // Only tokio-postgres can make its errors.
                 "port=none".parse::<Config>().expect_err("a port is a number")
@@ -59,17 +67,31 @@ impl Connect for Logins {
 pub struct Session {
     object: Option<Object>,
     is_in_transaction: bool,
+    /// The place of a request among those that may use the pool.
+    place: Option<OwnedSemaphorePermit>,
 }
 
 impl Session {
     #[doc(hidden)]
     pub async fn of(pool: &Pool) -> Outcome<Session> {
         let explained = |error| match error {
-            PoolError::Timeout(_) => StoreError::Unavailable(format!("all connections were busy for {POOL_WAIT_MS_MAX} ms")),
+            PoolError::Timeout(_) => all_busy(),
             error => LOGIN_FAILURE.with(Cell::take).unwrap_or_else(|| StoreError::Unavailable(error.to_string())),
         };
         let object = LOGIN_FAILURE.scope(Cell::new(None), async { pool.get().await.map_err(explained) }).await?;
-        Ok(Session { object: Some(object), is_in_transaction: false })
+        Ok(Session { object: Some(object), is_in_transaction: false, place: None })
+    }
+
+    /// Like `of`, but a request first needs one of these places. So readers leave connections to the engine.
+    pub(crate) async fn in_turn(pool: &Pool, places: &Arc<Semaphore>) -> Outcome<Session> {
+        if !is_for_requests() {
+            return Session::of(pool).await;
+        }
+        let place = tokio::time::timeout(Duration::from_millis(POOL_WAIT_MS_MAX), places.clone().acquire_owned()).await;
+        let place = place.ok().and_then(std::result::Result::ok).ok_or_else(all_busy)?;
+        let mut session = Session::of(pool).await?;
+        session.place = Some(place);
+        Ok(session)
     }
 
     /// Begins a transaction. Rolls back an earlier one that was not committed.

@@ -263,7 +263,9 @@ pub(super) async fn last_of_each(session: &Session, jobs: &[JobId], until: UnixM
     let mut jobs: BTreeSet<i64> = jobs.iter().map(|job| job.0).collect();
     let launched = names(&RunState::launched());
     let mut last = Vec::new();
-    for (newest, oldest) in days::spans(session, days::bound(until), i32::MIN).await?.0 {
+    let (spans, has_undated) = days::spans(session, days::bound(until), i32::MIN).await?;
+    // The runs that retention has spared are older than all dated ones.
+    for (newest, oldest) in spans.into_iter().chain(has_undated.then_some((UNDATED, UNDATED))) {
         if jobs.is_empty() {
             break;
         }

@@ -13,6 +13,7 @@ use crate::time::Clock;
 use crate::widgets::{mark, number, plural, trouble};
 use chrono_flow_api::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_model::WorkerInfo;
+use chrono_flow_model::trouble::{SINGLES_MAX, grouped};
 
 use cells::{button, version};
 
@@ -22,7 +23,7 @@ pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> 
             header.title { h1 { "Cluster" } }
             div data-live="cluster" {
                 p.lead { @if cluster.troubles.is_empty() { b { "All is well. " } } (standing(cluster)) }
-                @for wrong in &cluster.troubles { (trouble(wrong, clock)) }
+                @for wrong in &grouped(cluster.troubles.clone(), SINGLES_MAX) { (trouble(wrong, clock)) }
                 @if cluster.troubles.iter().any(|wrong| wrong.code == "clock_was_ahead") {
                     p.actions data-needs="admin" { a.button href="/ui/cluster/forgive-clock" { "Lift the wait…" } }
                 }

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use crate::time::Clock;
 use crate::widgets::{mark, plural, query_value};
 use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{WorkerInfo, WorkerState};
 
 use super::cells::{button, version};
@@ -89,6 +90,7 @@ fn note(worker: &WorkerInfo, clock: &Clock) -> Markup {
             (None, Some(trouble)) => { (sentence(trouble)) }
             (None, None) => {
                 @if let (WorkerState::Unreachable, Some(lease)) = (worker.state, worker.lease_expires_at) { span.muted { "Its session ends " (clock.distance(lease)) "." } }
+                @if worker.stay == Stay::Temporary { span.muted { " Temporary." } }
                 @if !worker.folders.is_empty() { span.muted { " Only for " bdi { (worker.folders.join(", ")) } "." } }
             }
         }

@@ -43,6 +43,8 @@ pub struct JobPage<'a> {
     /// The notifications, with inherited ones. It has no targets if the reader may not know them.
     pub rule: Option<Rule>,
     pub history: History,
+    /// The job has no runs, and those up to this time were deleted.
+    pub deleted_up_to: Option<UnixMs>,
     pub ties: Ties,
 }
 

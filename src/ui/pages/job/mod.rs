@@ -74,7 +74,12 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
 fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
     html! {
         div.empty.first {
-            h2 { "No runs yet" }
+            @if let Some(at) = page.deleted_up_to {
+                h2 { "No runs in the history" }
+                p { "Runs up to " (clock.when(at)) " were deleted as old." }
+            } @else {
+                h2 { "No runs yet" }
+            }
             p {
                 @match page.next.first() {
                     Some(next) => { "The next run is due " (clock.distance(*next)) ". Its result will appear here." }

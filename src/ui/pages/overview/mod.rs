@@ -13,6 +13,7 @@ use chrono_flow_api::views::jobs::plan::{Coming, Plan};
 use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_api::views::status::ClusterInfo;
 use chrono_flow_model::runs::ending::span;
+use chrono_flow_model::trouble::{SINGLES_MAX, grouped};
 use chrono_flow_model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
 
 use attention::Concern;
@@ -103,7 +104,8 @@ fn health(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="health" {
             // The hold has a banner on every page.
-            @for trouble in page.cluster.troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
+            @let troubles = grouped(page.cluster.troubles.clone(), SINGLES_MAX);
+            @for trouble in troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
             p.health {
                 @match page.cluster.leader {
                     Some(leader) => { (mark("ready", &format!("Controller {leader} is the leader"))) }

@@ -1,0 +1,81 @@
+//! The troubles of workers.
+
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::trouble::trouble;
+use chrono_flow_model::worker::Stay;
+use chrono_flow_model::{RunId, Trouble, WorkerId, WorkerInfo, WorkerState};
+
+use super::facts::Facts;
+
+pub(super) fn workers(facts: &Facts) -> Vec<Trouble> {
+    let is_ready = |worker: &WorkerInfo| worker.state == WorkerState::Ready;
+    let nobody = (!facts.workers.iter().any(is_ready)).then(|| {
+        let text = if facts.workers.is_empty() { "no worker has connected yet" } else { "no worker takes runs" };
+        let trouble = trouble("no_worker", text)
+            .means("Runs wait. If they wait for longer than `start_deadline_s`, they are skipped.")
+            .advise("Start a worker, or solve the problems of the workers below.");
+        // A controller stays ready, because people need its API to invite and repair workers.
+        if facts.is_standalone { trouble.blocks("worker") } else { trouble }
+    });
+    let refused = facts.workers.iter().filter_map(refused);
+    let known = facts.workers.iter().filter_map(|worker| of_worker(worker, facts));
+    nobody.into_iter().chain(refused).chain(known).chain(facts.never_returned.iter().map(away)).collect()
+}
+
+fn away(id: &WorkerId) -> Trouble {
+    trouble("worker_away", &format!("worker {id} does not respond"))
+        .about(id)
+        .means("The state of its runs is unknown. Jobs without overlap wait for them. Other jobs run on other workers.")
+        .advise_command(
+            "Start it again, with its data directory. If its machine is gone for good",
+            &format!("worker forget {}", operand(&id.0)),
+        )
+}
+
+fn refused(worker: &WorkerInfo) -> Option<Trouble> {
+    let (id, refusal) = (&worker.id, worker.refusal.as_ref()?);
+    let who = if worker.state == WorkerState::Ready { "another worker named" } else { "worker" };
+    let trouble = trouble("worker_refused", &format!("{who} {id} is refused: {}", refusal.reason));
+    Some(trouble.about(id).means("It gets no runs.").advise(&refusal.advice))
+}
+
+fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
+    let id = &worker.id;
+    let trouble = match worker.state {
+        // Without a leader, no worker gets a lease.
+        WorkerState::Unreachable if facts.leader.is_none() => return None,
+        WorkerState::Unreachable if !facts.stopped.contains(id) && worker.stay != Stay::Temporary => {
+            Trouble { since: facts.away_since.get(id).copied().unwrap_or(facts.now), ..away(id) }
+        }
+        WorkerState::Draining if facts.still_drained.contains(id) => {
+            trouble("worker_drained", &format!("worker {id} is back, but still drained"))
+                .means("It takes no runs.")
+                .advise_command("To keep it so, drain it again. To end the drain", &format!("worker drain --undo {}", operand(&id.0)))
+        }
+        WorkerState::Blocked if worker.refusal.is_none() => {
+            let why = worker.trouble.as_deref().unwrap_or("unknown reason");
+            trouble("worker_blocked", &format!("worker {id} takes no runs: {why}"))
+                .means("Other workers take its runs if they have the right labels.")
+                .advise("Solve this problem. The worker then takes runs again by itself.")
+        }
+        WorkerState::BadClock => trouble("worker_clock_off", &format!("the clock of worker {id} is wrong"))
+            .means("It gets no runs. Other workers take them.")
+            .advise("Check that its machine sets its clock by NTP: chronyc tracking, or timedatectl."),
+        _ => return None,
+    };
+    Some(trouble.about(id))
+}
+
+/// One trouble for each worker, so that many such runs don't hide other troubles.
+pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
+    let all: Vec<_> = facts.stuck.iter().collect();
+    let of_worker = |runs: &[&(WorkerId, RunId, String)]| {
+        let (worker, run, why) = runs[0];
+        let more = if runs.len() > 1 { format!(". It has {} such runs", runs.len()) } else { String::new() };
+        trouble("process_unkillable", &format!("run {run} on worker {worker} does not end: {why}{more}"))
+            .about(worker)
+            .means("The run stays open until the process ends, or up to its `lost_after_s`. The worker takes other runs as usual.")
+            .advise("Kill the process as root. If it hangs in the kernel (state D in ps), repair the disk or the mount that it waits for.")
+    };
+    all.chunk_by(|one, next| one.0 == next.0).map(of_worker).collect()
+}
