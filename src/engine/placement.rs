@@ -256,14 +256,17 @@ impl Fleet {
         let s = waited_ms / 1000;
         let mut fitting = self.sessions.values().filter(|health| health.matches(job)).peekable();
         let whom = if fitting.peek().is_some() {
-            let allowed = fitting.filter(|health| invitation::allow(health.folders(), &job.name));
-            if let Some(newest) = allowed.map(|health| health.level).max() {
+            let allowed = Vec::from_iter(fitting.filter(|health| invitation::allow(health.folders(), &job.name)));
+            if let Some(newest) = allowed.iter().map(|health| health.level).max() {
                 if newest < level_of(job).max(level) {
                     return (Reason::NoWorker, format!("all workers for this job had a version that is too old for it, for {s} s"));
                 }
                 let cause = match holders {
                     Some(holders) => format!("for {s} s, {holders} used all slots of the workers for this job"),
-                    None => format!("all workers for this job were busy for {s} s"),
+                    None if allowed.iter().all(|health| health.is_full || health.outstanding >= health.session.slots) => {
+                        format!("all workers for this job were busy for {s} s")
+                    }
+                    None => format!("it could not start for {s} s: the controllers were down, or its workers took no runs"),
                 };
                 return (Reason::Missed, cause);
             }
@@ -335,6 +338,14 @@ mod tests {
         let chosen: Vec<u64> = (0..6).map(|_| fleet.choose(&job("x", &[])).unwrap().0).collect();
         assert_eq!(chosen, [1, 2, 2, 1, 2, 2]);
         assert_eq!(Fleet::default().choose(&job("x", &[])), None);
+    }
+
+    #[test]
+    fn only_full_workers_are_called_busy() {
+        let mut fleet = fleet(&[(1, 1, true, &[])]);
+        assert!(fleet.why_nobody(&job("x", &[]), 45_000, None).1.starts_with("it could not start for 45 s"));
+        fleet.choose(&job("x", &[]));
+        assert_eq!(fleet.why_nobody(&job("x", &[]), 45_000, None).1, "all workers for this job were busy for 45 s");
     }
 
     #[test]
