@@ -61,18 +61,18 @@ async fn cut_connections_come_back_and_a_leader_cut_off_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lagging_node_gets_a_snapshot_in_chunks_while_heartbeats_continue() {
-    let mut group = Group::of_three().await;
+    // A leader that waits for its disk sends no heartbeats. That must not look like the fault which this test is about.
+    let mut group = Group::of_three_with_a_steady_leader().await;
     let (leader, index) = group.commit(b"hello").await;
     group.until_even(index).await;
     let away = another(leader);
     group.stop(away).await;
-    // A slow disk can cause an election during these writes.
-    let (mut leader, mut last) = (leader, 0);
+    let mut last = 0;
     for _ in 0..LARGE_COUNT {
-        (leader, last) = group.commit(&LARGE).await;
+        (_, last) = group.commit(&LARGE).await;
     }
-    // At this speed, a snapshot of 8 MiB takes several election timeouts.
-    group.proxies[&(leader, away)].slow_down(3 << 20);
+    // At this speed, a snapshot of 8 MiB takes longer than the longest election timeout.
+    group.proxies[&(leader, away)].slow_down(800 << 10);
     group.listen(away).await;
     group.open(away, Founding::Found { cluster: None });
     group.until(away, "hearing of the leader", |status| status.leader == Some(leader)).await;
