@@ -10,6 +10,7 @@ mod input;
 mod jobs;
 mod lateness;
 mod occurrences;
+mod readers;
 mod server;
 #[path = "../support/mod.rs"]
 #[allow(dead_code)] // Not every bench uses everything in the shared code.
@@ -27,6 +28,7 @@ fn main() -> anyhow::Result<()> {
         ("backfill", support::backfill::run::<(server::Server, tempfile::TempDir)>),
         ("occurrences", occurrences::run),
         ("input", input::run),
+        ("readers", readers::run),
         ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),
     ])
 }
