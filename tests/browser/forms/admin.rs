@@ -86,4 +86,15 @@ pub fn nodes(user: &mut User, cluster: &mut Cluster) {
         workers.as_array().unwrap().iter().any(|worker| worker["id"] == "worker-2" && worker["lease_expires_at"].is_null()).then_some(())
     });
     user.uses(Form::at("/ui/cluster/forget?worker=worker-2", YES), &format!("{} && !{}", has("table"), says("worker-2")));
+
+    let wish = r#"{"uses": 5, "stay": "temporary"}"#;
+    let shared = api.call("POST", "/workers/worker-*/invitation", &[], Some(wish)).expect(201);
+    let third = cluster.prepare_worker(3);
+    third.take_flag("--cluster-secret-file");
+    third.env.push(("CHRONO_FLOW_INVITATION", shared["invitation"].as_str().unwrap().into()));
+    third.start();
+    user.has_changed(2);
+    user.uses(Form::at("/ui/cluster/revoke?worker=worker-3", "[value=revoke_only]"), &has("table"));
+    assert_eq!(api.get("/invitations").expect(200)[0]["state"], "open");
+    cluster.workers.remove("worker-3");
 }

@@ -32,7 +32,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/calendars/mod.rs", 5),
     ("pages/calendars/year.rs", 1),
     ("pages/cluster/cells.rs", 1),
-    ("pages/cluster/invite.rs", 1),
+    ("pages/cluster/invite.rs", 2),
     ("pages/cluster/labels.rs", 2),
     ("pages/cluster/mod.rs", 1),
     ("pages/coming.rs", 1),

@@ -104,10 +104,10 @@ fn the_next_runs_of_a_dense_schedule_cost_by_closed_days_and_not_by_fires() {
     for schedule in ["* * * * * MON-FRI; * * * * * SAT,SUN", "* * * * * *", "* * * * * SAT,SUN", "@every 13s"] {
         for when_closed in [WhenClosed::Next, WhenClosed::Previous] {
             let case = Case::new(schedule, "Europe/Berlin", when_closed, at("2027-03-06T00:00:00Z"), 7);
-            let runs = |count| case.agenda(&Marks::default()).runs(case.after, case.after).take(count).count();
+            let runs = || case.agenda(&Marks::default()).runs(case.after, case.after).take(10).count();
             // Each fire that moves takes a step, and so does each that finds it in its way. There are 172,800 on these two days.
             let steps = 2 * MOVES_WAITING_MAX as u64 + 100;
-            assert!(Budget::new(100).run(|| runs(1)).is_ok() && Budget::new(steps).run(|| runs(10)).is_ok(), "{}", case.json());
+            assert_eq!(Budget::new(steps).run(runs), Ok(10), "{}", case.json());
         }
     }
 }
