@@ -26,7 +26,7 @@ pub struct Trouble {
     /// The worker, controller or part with the problem.
     pub subject: Option<String>,
     /// If more than 100 have the same problem: all of them. `subject` is then null.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<String>,
     /// When the problem began, or when this controller noticed it.
     pub since: UnixMs,
