@@ -68,14 +68,18 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
     let api = cluster.api();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
-    disk.fill();
     // Its output can't be stored, which the run reports. The run itself is not affected.
-    let small = json!({"disk": "small"});
-    let printing = cluster.witness.command("head -c 300000 /dev/zero; w end");
-    let printing = json!({"name": "printing", "command": printing, "catch_up": "none", "worker_selector": small});
+    let (small, gate) = (json!({"disk": "small"}), cluster.path("gate"));
+    let printing = format!("until test -e {}; do sleep 0.1; done; head -c 300000 /dev/zero; w end", gate.display());
+    let printing = json!({"name": "printing", "command": cluster.witness.command(&printing), "catch_up": "none", "worker_selector": small});
     let printing = api.put(printing);
     let run = api.run_now(&printing, Some("one"))["id"].as_str().expect("an id").to_owned();
+    cluster.witness.wait_starts(&printing, 1);
+    disk.fill();
+    std::fs::write(&gate, "").expect("a file");
     assert_eq!(api.wait_ended(&run).state, "succeeded");
+    cluster.wait_worker_state("worker-1", "blocked");
+    eventually("it is a trouble", || api.get("/cluster").text.contains("worker_disk_filling").then_some(()));
     let told = api.get(&format!("/runs/{run}")).expect(200);
     assert!(told["error"].as_str().is_some_and(|error| error.contains("No space left")), "{told}");
     assert_eq!(told["output_truncated"], true);

@@ -11,8 +11,8 @@ use super::privacy;
 const SPARED_BYTES_MAX: u64 = 256 << 20;
 /// A file without content. Deleting it lets a server start, and go on for a while, on a disk that others have filled.
 const RESERVE: &str = "reserve";
-/// Its size, or a twentieth of a small disk.
-const RESERVE_BYTES_MAX: u64 = 8 << 20;
+/// Its size, or an eighth of a small disk. At each start, the journal of the worker alone takes 5 MiB.
+const RESERVE_BYTES_MAX: u64 = 16 << 20;
 
 const INODES_MIN: u64 = 100;
 
@@ -38,7 +38,7 @@ impl Room {
     }
 
     fn reserve_bytes(self) -> u64 {
-        RESERVE_BYTES_MAX.min(self.total / 20)
+        RESERVE_BYTES_MAX.min(self.total / 8)
     }
 }
 

@@ -98,7 +98,10 @@ impl Spool {
             ));
         }
         if Room::of(&self.dir).is_some_and(|room| room.for_output() == 0) {
-            return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk of the worker is nearly full"));
+            return Err(io::Error::new(
+                io::ErrorKind::StorageFull,
+                "No space left on device for output: the worker keeps the rest for itself",
+            ));
         }
         Ok(())
     }
