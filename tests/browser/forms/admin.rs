@@ -89,12 +89,16 @@ pub fn nodes(user: &mut User, cluster: &mut Cluster) {
 
     let wish = r#"{"uses": 5, "stay": "temporary"}"#;
     let shared = api.call("POST", "/workers/worker-*/invitation", &[], Some(wish)).expect(201);
-    let third = cluster.prepare_worker(3);
-    third.take_flag("--cluster-secret-file");
-    third.env.push(("CHRONO_FLOW_INVITATION", shared["invitation"].as_str().unwrap().into()));
-    third.start();
-    user.has_changed(2);
-    user.uses(Form::at("/ui/cluster/revoke?worker=worker-3", "[value=revoke_only]"), &has("table"));
-    assert_eq!(api.get("/invitations").expect(200)[0]["state"], "open");
-    cluster.workers.remove("worker-3");
+    user.has_changed(1);
+    for (number, button, done, left) in [(3, "[value=revoke_only]", "table", 1), (4, "[value=revoke]", "[name=labels]", 0)] {
+        let (name, worker) = (format!("worker-{number}"), cluster.prepare_worker(number));
+        worker.take_flag("--cluster-secret-file");
+        worker.env.push(("CHRONO_FLOW_INVITATION", shared["invitation"].as_str().unwrap().into()));
+        worker.start();
+        eventually("it has joined", || (api.get("/invitations").expect(200)[0]["joined"][0] == *name).then_some(()));
+        user.has_changed(1);
+        user.uses(Form::at(&format!("/ui/cluster/revoke?worker={name}"), button), &has(done));
+        assert_eq!(api.get("/invitations").expect(200).as_array().unwrap().len(), left);
+        cluster.workers.remove(&name);
+    }
 }
