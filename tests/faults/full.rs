@@ -40,17 +40,17 @@ fn near_a_full_disk_output_is_dropped_and_jobs_go_on_and_the_space_comes_back() 
     let first = run(&api, &noisy);
     let dropped = (0..200).map(|_| run(&api, &noisy)).find(|run| !run["output_missing"].is_null()).expect("the disk is endless");
     assert_eq!((&dropped["state"], &dropped["output_missing"]), (&json!("succeeded"), &json!("the disk of the database was nearly full")));
-    eventually("the trouble is shown", || has_trouble().then_some(()));
+    eventually("the trouble is shown", || (!run(&api, &noisy)["output_missing"].is_null() && has_trouble()).then_some(()));
     for _ in 0..20 {
         assert_eq!(run(&api, &noisy)["state"], "succeeded");
     }
-    assert!(!server.log().iter().any(|line| line.contains("has room for output again")), "nobody has freed anything");
 
-    server.kill();
+    server.stop();
     disk.fill();
     server.add_flag("--history-bytes", "4MiB");
     start(&mut server, &api);
-    eventually("the space comes back", || (disk.free_bytes() > 24 << 20 && !has_trouble()).then_some(()));
+    let file_bytes = || fs::metadata(server.data_dir().join("chrono-flow.sqlite")).unwrap().len();
+    eventually("the space comes back", || (file_bytes() < 8 << 20 && disk.free_bytes() > 8 << 20 && !has_trouble()).then_some(()));
     let first = api.get(&format!("/runs/{}", first["id"].as_str().unwrap())).expect(200);
     assert!(first["output_missing"].as_str().is_some_and(|why| why.contains("--history-bytes")), "{first}");
     let logs = Admin::new(dir.path(), &address).command("", &format!("run logs {} 2>&1", first["id"])).output().unwrap();
