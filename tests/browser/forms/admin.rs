@@ -97,7 +97,7 @@ pub fn nodes(user: &mut User, cluster: &mut Cluster) {
         worker.start();
         eventually("it has joined", || (api.get("/invitations").expect(200)[0]["joined"][0] == *name).then_some(()));
         user.has_changed(1);
-        user.uses(Form::at(&format!("/ui/cluster/revoke?worker={name}"), button), &has(done));
+        user.uses(Form::at(format!("/ui/cluster/revoke?worker={name}"), button), &has(done));
         assert_eq!(api.get("/invitations").expect(200).as_array().unwrap().len(), left);
         cluster.workers.remove(&name);
     }
