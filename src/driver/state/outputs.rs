@@ -2,6 +2,7 @@
 //! the worker.
 
 use std::collections::HashMap;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use super::machine::SharedLedger;
 
 /// The timeout of a read, in addition to the wait that the reader asks for.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// A worker opens its connections one by one. So it may have ended a run before the one for output is there.
+const OFFER_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Outputs {
     spools: Arc<dyn Spools>,
@@ -131,7 +134,13 @@ impl Spools for Connections {
             }
             clients.entry(session.id).or_default().clone()
         };
-        let worker = connect(&client, &*self.workers, session, Purpose::Output).await.map_err(|error| away(&error))?;
+        let worker = match connect(&client, &*self.workers, session, Purpose::Output).await {
+            Err(error) if error.kind() == ErrorKind::NotConnected => {
+                let offered = self.workers.offered(&session.worker, session.data_dir, Purpose::Output);
+                tokio::time::timeout(OFFER_WAIT, offered).await.map_err(|_| away(&error))?
+            }
+            connected => connected.map_err(|error| away(&error))?,
+        };
         let answer = worker.call(patience, |client, context| async move { client.read_output(context, request).await }).await;
         answer.map_err(|error| away(&error))?
     }
