@@ -43,9 +43,10 @@ fn near_a_full_disk_output_is_dropped_and_jobs_go_on_and_the_space_comes_back() 
     eventually("the trouble is shown", || (!run(&api, &noisy)["output_missing"].is_null() && has_trouble()).then_some(()));
     for _ in 0..20 {
         assert_eq!(run(&api, &noisy)["state"], "succeeded");
+        assert!(has_trouble(), "the trouble comes and goes");
     }
 
-    server.stop();
+    server.kill();
     disk.fill();
     server.add_flag("--history-bytes", "4MiB");
     start(&mut server, &api);

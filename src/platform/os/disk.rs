@@ -11,8 +11,10 @@ use super::privacy;
 const SPARED_BYTES_MAX: u64 = 256 << 20;
 /// A file without content. Deleting it lets a server start, and go on for a while, on a disk that others have filled.
 const RESERVE: &str = "reserve";
-/// Its size, or an eighth of a small disk. At each start, the journal of the worker alone takes 5 MiB.
+/// Its part for the ledger and the worker, or an eighth of a small disk. At each start, the journal of the worker alone takes 5 MiB.
 const RESERVE_BYTES_MAX: u64 = 16 << 20;
+/// The content of the database's write-ahead log needs its room once more when it is copied into the file. So the reserve has that, too.
+pub const LOG_BYTES_MAX: u64 = 32 << 20;
 
 const INODES_MIN: u64 = 100;
 
@@ -37,14 +39,23 @@ impl Room {
         self.free.saturating_sub(SPARED_BYTES_MAX.min(self.total / 10))
     }
 
+    /// The size at which the write-ahead log must be copied.
+    pub fn for_log(self) -> u64 {
+        LOG_BYTES_MAX.min(self.total / 32)
+    }
+
     fn reserve_bytes(self) -> u64 {
-        RESERVE_BYTES_MAX.min(self.total / 8)
+        self.for_log() + RESERVE_BYTES_MAX.min(self.total / 8)
+    }
+
+    fn is_full(self) -> bool {
+        self.free < self.for_log().midpoint(self.reserve_bytes())
     }
 }
 
 /// Deletes the reserve if the disk is full.
 pub fn spend_reserve(dir: &Path) {
-    if Room::of(dir).is_some_and(|room| room.free < room.reserve_bytes() / 2) && fs::remove_file(dir.join(RESERVE)).is_ok() {
+    if Room::of(dir).is_some_and(Room::is_full) && fs::remove_file(dir.join(RESERVE)).is_ok() {
         log::error!("the disk of {} is full. The server uses its last reserve. Free some space now", dir.display());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! - When a call returns, its commit is synced: write-ahead log (WAL) with `synchronous = FULL` (PROTOCOL F2).
 //! - One thread writes, and a few threads read. Each has its own connection (`queue`). Waiting writes share a transaction.
-//! - Page caches of 2 MiB in total, and a WAL of about 32 MiB. Free space is reused, or returned if it is much.
+//! - Page caches of 2 MiB in total, and a WAL of up to 32 MiB. Free space is reused, or returned if it is much.
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 //!

@@ -15,6 +15,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension};
 
 use super::error::is_damage;
 use crate::{Result, StoreError};
+use chrono_flow_platform::os::disk::{LOG_BYTES_MAX, Room};
 
 /// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
@@ -39,11 +40,8 @@ const BUSY_WAIT_MS_MAX: u64 = 5_000;
 /// The page caches, 2 MiB in total. The system also caches the file.
 const WRITER_CACHE_KIB: u32 = 1_536;
 const READER_CACHE_KIB: u32 = 256;
-/// When the WAL has this many pages of 4 KiB (32 MiB), it is copied into the file. A higher value means fewer but larger fsyncs of the
-/// file.
-const WAL_PAGES_MAX: u32 = 8_192;
-/// A larger WAL is cut to this size after it was copied.
-const WAL_KEPT_BYTES_MAX: u32 = 32 * 1024 * 1024;
+/// SQLite's default.
+const PAGE_BYTES: u64 = 4_096;
 /// How many prepared statements a connection keeps.
 const STATEMENTS_MAX: usize = 64;
 /// Files up to this size are read completely at the start, which takes some tens of milliseconds.
@@ -125,9 +123,12 @@ fn prepare(connection: &mut Connection, path: &Path) -> std::result::Result<(), 
     if mode != "wal" {
         return Err(refused(path, "needs a local file system for its write-ahead log. Move the data directory to a local disk").into());
     }
+    // At this size, the WAL is copied into the file, and cut. A larger one means fewer but larger fsyncs of the file.
+    let log_bytes = Room::of(path).map_or(LOG_BYTES_MAX, Room::for_log);
+    let log_pages = log_bytes.div_ceil(PAGE_BYTES);
     connection.execute_batch(&format!(
         "PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; PRAGMA cache_size = -{WRITER_CACHE_KIB};
-         PRAGMA wal_autocheckpoint = {WAL_PAGES_MAX}; PRAGMA journal_size_limit = {WAL_KEPT_BYTES_MAX};"
+         PRAGMA wal_autocheckpoint = {log_pages}; PRAGMA journal_size_limit = {log_bytes};"
     ))?;
     keep_plans(connection)?;
     if is_fresh {
