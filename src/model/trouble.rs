@@ -102,6 +102,11 @@ pub fn and_others(first: &str, others: &[impl AsRef<str>]) -> String {
     format!("{}. The same for {} more: {}", first.trim_end_matches('.'), others.len(), some_names(others))
 }
 
+/// The advice for a group. That of its first member may name this one.
+pub fn for_each(advice: &str) -> String {
+    format!("For each of them: {advice}")
+}
+
 /// Puts the items with one code together if there are more than `singles_max`, in the place of the first. The others stay alone.
 pub fn groups<T>(all: Vec<T>, code: impl Fn(&T) -> &str, singles_max: usize) -> Vec<Vec<T>> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -124,7 +129,8 @@ pub fn grouped(all: Vec<Trouble>, singles_max: usize) -> Vec<Trouble> {
         if group.is_empty() {
             return first;
         }
-        Trouble { subject: None, summary: sentence(&and_others(&first.summary, &subjects[1..])), subjects, since, ..first }
+        let summary = sentence(&and_others(&first.summary, &subjects[1..]));
+        Trouble { subject: None, summary, action: for_each(&first.action), subjects, since, ..first }
     };
     groups(all, |trouble| trouble.code, singles_max).into_iter().map(as_one).collect()
 }

@@ -181,7 +181,9 @@ impl ListedInvitation {
     /// Whether revoking this worker would also stop other machines from joining.
     pub fn is_shared_by(&self, worker: &str) -> bool {
         let is_open = matches!(self.state, Open::Known(InvitationState::Open));
-        is_open && *self.worker != *worker && self.joined.iter().any(|joined| joined.0 == worker)
+        // `joined` lacks the temporary workers that are away.
+        let may_be_away = self.stay == Stay::Temporary && self.worker.strip_suffix('*').is_some_and(|begin| worker.starts_with(begin));
+        is_open && *self.worker != *worker && (may_be_away || self.joined.iter().any(|joined| joined.0 == worker))
     }
 }
 

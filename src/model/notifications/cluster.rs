@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ClusterTrouble;
-use crate::trouble::{SINGLES_MAX, and_others};
+use crate::trouble::{SINGLES_MAX, and_others, for_each};
 
 /// Ends the kind in the code of an alarm that stands for many. Its subject is its time, so that each group opens an incident of its own.
 const GROUP: char = '*';
@@ -43,8 +43,8 @@ pub fn bundled(alarms: &[ClusterTrouble]) -> Vec<ClusterTrouble> {
             return Vec::from_iter(alike.into_iter().cloned());
         }
         let others = Vec::from_iter(alike[1..].iter().map(|alarm| alarm.subject()));
-        let sentence = and_others(&alike[0].sentence, &others).into();
-        vec![ClusterTrouble { code: format!("{kind}{GROUP} {}", alike[0].since).into(), sentence, ..alike[0].clone() }]
+        let (sentence, advice) = (and_others(&alike[0].sentence, &others).into(), for_each(&alike[0].advice).into());
+        vec![ClusterTrouble { code: format!("{kind}{GROUP} {}", alike[0].since).into(), sentence, advice, since: alike[0].since }]
     };
     by_kind.into_iter().flat_map(bundle).collect()
 }
