@@ -126,6 +126,27 @@ fn a_host_that_dies_on_friday_is_still_missed_on_monday() {
 
 #[test]
 #[ignore = "needs libfaketime"]
+fn a_stopped_worker_is_missed_before_it_expires_if_a_weekly_job_wants_it() {
+    let mut site = Site::prepare();
+    let clock = Clock::give(&mut site.server);
+    site.start();
+    let invitation = site.invite("'web-*' --uses 9");
+    let workers = ["web-1", "web-2"].map(|name| site.ready(site.worker(name, &invitation)));
+    site.api.put(json!({
+        "name": "dump", "schedule": "@every 168h", "command": "true",
+        "fan_out": {"each_worker": true}, "worker_selector": {"worker": "web-1"},
+    }));
+    workers.into_iter().for_each(|mut worker| worker.stop());
+    ["web-1", "web-2"].iter().for_each(|name| site.wait_state(name, "unreachable"));
+    assert_eq!(site.troubles("worker_away"), [""; 0], "it may be a reboot");
+    site.server.stop();
+    clock.set(2 * HOUR_S);
+    site.start();
+    assert_eq!(site.troubles("worker_away"), ["web-1"]);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
 fn a_valid_invitation_lets_in_a_worker_whose_certificate_has_expired() {
     let mut site = Site::prepare();
     let server_clock = Clock::give(&mut site.server);
@@ -168,12 +189,24 @@ fn revoking_a_worker_says_that_it_ends_a_shared_invitation_and_can_keep_it() {
     assert_ne!(site.state("web-1"), "ready", "its invitation was open all the time");
 }
 
-/// A proxy that leads every tunnel to `target`. Returns its URL, and for each tunnel the request and the first bytes.
+#[test]
+fn revoking_a_temporary_worker_that_has_left_says_that_it_ends_its_invitation() {
+    let mut site = Site::prepare();
+    site.start();
+    site.ready(site.worker("spot-1", &site.invite("'spot-*' --temporary --uses 9"))).stop();
+    eventually("it has left", || site.state("spot-1").is_null().then_some(()));
+    let revoked = site.admin.command("", "worker revoke spot-1").stderr(std::process::Stdio::piped()).output().unwrap();
+    assert!(String::from_utf8_lossy(&revoked.stderr).contains("the invitation for `spot-*` is revoked too"), "{revoked:?}");
+}
+
+/// A slow proxy that leads every tunnel to `target`. Returns its URL, and for each tunnel the request and the first bytes.
 fn proxy(target: String) -> (String, mpsc::Receiver<(String, Vec<u8>)>) {
     let (listener, (seen, tunnels)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
     let url = format!("http://{}", listener.local_addr().unwrap());
     let carry = move |mut client: TcpStream| -> std::io::Result<()> {
         let head = Vec::from_iter(BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()));
+        // So a short run ends before the worker has its last connection, which is for output.
+        wait_until_ms(now_ms() + 500);
         let (mut server, mut first) = (TcpStream::connect(&target)?, vec![0; 4_096]);
         client.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
         let count = client.read(&mut first)?;

@@ -308,8 +308,9 @@ impl Workers {
 /// The workers without an open session: since when each is away if it is missed, and None if it is not.
 pub fn absent(ledger: &Ledger, now: UnixMs) -> BTreeMap<WorkerId, Option<UnixMs>> {
     let assigned = LazyCell::new(|| assigned_runs(ledger));
-    let since =
-        |session: &Session| session.ended_at.filter(|_| absence::is_missed(ledger, session, assigned.contains_key(&session.worker), now));
+    let since = |session: &Arc<Session>| {
+        session.ended_at.filter(|_| absence::is_missed(ledger, session, assigned.contains_key(&session.worker), now))
+    };
     ledger.ended_sessions().map(|session| (session.worker.clone(), since(session))).collect()
 }
 

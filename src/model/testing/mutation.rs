@@ -190,6 +190,8 @@ pub enum Mutation {
     AnySuccessRecovers,
     /// PROTOCOL K2: snapshots lack the health of jobs.
     SnapshotWithoutHealth,
+    /// PROTOCOL K2: the ledger forgets after some minutes that a worker has vanished.
+    ForgetsVanished,
     /// PROTOCOL K3: a failure is not told if its retry never starts.
     LeavesFailureToRetry,
     /// PROTOCOL K4: a flow can be resumed although another repair has its due time.

@@ -113,6 +113,15 @@ fn the_next_runs_of_a_dense_schedule_cost_by_closed_days_and_not_by_fires() {
 }
 
 #[test]
+fn a_skipped_day_takes_one_step_however_many_fires_it_has() {
+    for schedule in ["* * * * * MON-FRI; * * * * * SAT,SUN", "* * * * * *", "@every 13s"] {
+        let case = Case::new(schedule, "Europe/Berlin", WhenClosed::Skip, at("2027-03-06T00:00:00Z"), 7);
+        let runs = || case.agenda(&Marks::default()).runs(case.after, case.after).take(10).count();
+        assert_eq!(Budget::new(100).run(runs), Ok(10), "{}", case.json());
+    }
+}
+
+#[test]
 fn the_first_run_is_the_one_that_a_whole_walk_finds() {
     let mut random = Random::new(seed());
     for _ in 0..cases(300) {
