@@ -73,6 +73,8 @@ pub struct Controller {
     pub life: Option<Life>,
     pub paused_until_ms: u64,
     pub restarts_at_ms: Option<u64>,
+    /// It turns the troubles of the cluster into alarms. That takes time, and most histories are too short for one.
+    pub keeps_alarms: bool,
     /// Messages that arrived during a pause.
     pub arrivals: VecDeque<Packet>,
     pub config: NodeConfig,
@@ -119,6 +121,7 @@ impl Controller {
             life: None,
             paused_until_ms: 0,
             restarts_at_ms: Some(0),
+            keeps_alarms: false,
             arrivals: VecDeque::new(),
             config,
             store,
@@ -165,6 +168,9 @@ impl Controller {
         let Parts { handle, turns, inbox, background } = driver::assemble(engine_config, surroundings, Shutdown::default());
         let mut tasks = Tasks::default();
         background.into_iter().for_each(|task| tasks.spawn(task));
+        if self.keeps_alarms {
+            tasks.spawn(handle.clone().keep_alarms());
+        }
         self.life = Some(Life {
             stepper,
             node,

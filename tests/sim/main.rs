@@ -7,6 +7,7 @@
 #[macro_use]
 mod violation;
 
+mod absence;
 mod calendars;
 mod checks;
 mod clocks;

@@ -163,6 +163,7 @@ caught! {
     k1_unstarted_repair_replaces UnstartedRepairReplaces by OneAnswer within (41796 to 41796) in promises;
     k2_any_success_recovers AnySuccessRecovers by AlarmEndsWithCause within 24 in promises;
     k2_snapshot_without_health SnapshotWithoutHealth by SameLedger within 24 in promises;
+    k2_forgets_vanished ForgetsVanished by AlarmEndsWithCause within 1 in absence;
     k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within (59 to 60) in promises;
     k4_repairs_twice RepairsTwice by DoneOnce within 24 in promises;
     k5_needs_any_day NeedsAnyDay by RightDay within 24 in promises;

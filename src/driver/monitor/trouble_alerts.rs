@@ -9,7 +9,7 @@ use futures::future::join_all;
 use uuid::Uuid;
 
 use crate::notify::{Blame, Progress};
-use crate::state::shared::EngineState;
+use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_ledger::{About, Command, Ledger, Message, NotificationUpdate};
 use chrono_flow_model::level::STAYS;
 use chrono_flow_model::{ClusterTrouble, Trouble, UnixMs};
@@ -26,27 +26,38 @@ const NO_LEADER: &str = "no_leader";
 const KNOWN: &[&str] = &["api_open", "old_secret", "no_secret", "target_untested"];
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
-    let (mut lasting, mut leaderless) = (Lasting::default(), Leaderless::default());
-    let telling = async {
-        loop {
-            let ledger = inner.shared.current();
-            if !ledger.announcements().cluster_to.is_empty() && ledger.on_hold_since().is_none() {
-                let found = found(&inner);
-                leaderless.look(&inner, &found).await;
-                if inner.is_licensed()
-                    && let Some(troubles) = lasting.settle(singles(&ledger), found, inner.clock.boot_ms())
-                    && let Err(error) = inner.proposer.propose(vec![Command::Tell(update(&inner, &ledger, troubles))]).await
-                {
-                    log::debug!("can't send notifications about the cluster: {error}");
-                }
-            }
-            drop(ledger);
-            inner.clock.rest(LOOK).await;
-        }
-    };
     tokio::select! {
-        () = telling => {}
+        () = watch(&inner, Some(Leaderless::default())) => {}
         () = shutdown.requested() => {}
+    }
+}
+
+impl EngineHandle {
+    /// Keeps the alarms of the cluster in the ledger, and sends nothing. For the simulation, which has no network. Never returns.
+    #[doc(hidden)]
+    pub async fn keep_alarms(self) {
+        watch(&self.inner, None).await;
+    }
+}
+
+async fn watch(inner: &EngineState, mut leaderless: Option<Leaderless>) {
+    let mut lasting = Lasting::default();
+    loop {
+        let ledger = inner.shared.current();
+        if !ledger.announcements().cluster_to.is_empty() && ledger.on_hold_since().is_none() {
+            let found = found(inner);
+            if let Some(leaderless) = &mut leaderless {
+                leaderless.look(inner, &found).await;
+            }
+            if inner.is_licensed()
+                && let Some(troubles) = lasting.settle(singles(&ledger), found, inner.clock.boot_ms())
+                && let Err(error) = inner.proposer.propose(vec![Command::Tell(update(inner, &ledger, troubles))]).await
+            {
+                log::debug!("can't send notifications about the cluster: {error}");
+            }
+        }
+        drop(ledger);
+        inner.clock.rest(LOOK).await;
     }
 }
 

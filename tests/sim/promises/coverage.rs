@@ -14,7 +14,7 @@ const LEFT_OUT: [(&str, &str); 11] = [
     ("/tokens", "rights are checked above the engine"),
     ("/sessions", "rights are checked above the engine"),
     ("/access", "rights are checked above the engine"),
-    ("/workers/{worker}/invitation", "simulated workers have no certificates"),
+    ("/workers/{worker}/invitation", "simulated workers have no certificates, and get their stay directly"),
     ("/targets/{target}/test", "it needs a real network, and is about no job"),
     ("/cluster/members", "the fault WipesController removes a member, and the histories of `suite` add one"),
     ("/cluster/forgive-clock", "the fault ForgivesClocks calls it"),

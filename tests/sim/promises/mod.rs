@@ -28,6 +28,8 @@ const START_MS: u64 = calendars::START_MS + 15_000;
 const STORM_MS: u64 = 32_000;
 /// Other seeds have one controller, which is much faster.
 const CLUSTER_EVERY: u64 = 7;
+/// Histories from this seed on have workers of each stay. The lower seeds keep their rare meetings.
+const STAYS_FROM: u64 = 100_000;
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
     use Trouble::*;
@@ -65,7 +67,7 @@ fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
         sim.now_ms = START_MS;
         sim.troubles_at_ms = START_MS + 5_000;
         sim.witness.calendars = None;
-        sim.observer = Some(Observer::default());
+        sim.observer.insert(Observer::default()).has_stays = seed >= STAYS_FROM;
         sim.run_until(sim.now_ms + STORM_MS).await;
         sim.end_story().await
     })
@@ -103,6 +105,11 @@ fn the_four_promises_hold_where_all_features_meet() {
     assert!(failed.is_empty(), "repeat each with CHRONO_FLOW_SEED: {failed:?}");
     let missing = coverage.missing();
     assert!(seeds(SEEDS).count() < SEEDS as usize || missing.is_empty(), "add these to the workload, or give a reason: {missing:?}");
+}
+
+#[test]
+fn the_four_promises_hold_with_permanent_and_temporary_workers() {
+    assert_eq!(Vec::from_iter((STAYS_FROM..STAYS_FROM + 20).filter(|seed| catch_unwind(|| live(*seed)).is_err())), [0; 0]);
 }
 
 #[test]

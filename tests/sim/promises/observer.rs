@@ -24,6 +24,8 @@ const SENDS_EVERY_MS: u64 = 2_000;
 #[derive(Default)]
 pub struct Observer {
     pub(super) story: Story,
+    /// Users also make workers permanent or temporary.
+    pub(super) has_stays: bool,
     pub(super) requests: Vec<Arc<Mutex<Request>>>,
     /// The run of each command in the story.
     pub(super) runs: Vec<RunId>,

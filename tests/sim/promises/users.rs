@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_engine::api::*;
-use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::worker::{LabelChange, Stay};
 use chrono_flow_model::*;
 use chrono_flow_test_support::promises::{Ask, Call, Ms};
 use serde_json::{from_value, json};
@@ -285,6 +285,14 @@ impl User<'_> {
 
     fn administer(&mut self) -> Option<()> {
         let worker = WorkerId("c".into());
+        if self.sim.observer.as_ref()?.has_stays && self.random.chance(25) {
+            let stay = self.random.pick(&[Stay::Permanent, Stay::Temporary, Stay::Expiring]);
+            if stay == Stay::Temporary {
+                self.means(Ask::Drain, EVER);
+                self.sim.observer.as_mut()?.story.calls.extend(self.call.take());
+            }
+            return self.sim.give_stay(self.random.pick(&["a", "b", "c"]), stay);
+        }
         match self.random.below(24) {
             0..=2 => {
                 let until = Some(self.now + self.random.pick(&[1_000, 6_000]));
