@@ -109,7 +109,7 @@ impl<'a> Pass<'a> {
         match self.check(run, waited) {
             Break(objection) => objection,
             Continue((demand, supply)) if self.ledger.fan_out_of(run).is_some() => self.spread(run, &demand.spec, supply),
-            Continue((demand, _)) => self.admit(run, &demand).map_or(Ruling::Wait, Ruling::Admit),
+            Continue((demand, _)) => self.admit(run, &demand).map_or_else(|| self.keep_place(run, &demand), Ruling::Admit),
         }
     }
 
@@ -204,10 +204,16 @@ impl<'a> Pass<'a> {
         if locks.is_empty() || !self.places.is_full(locks) && has_room() {
             return Continue(());
         }
-        if self.places.may_reserve(locks) && !mutation::is(Mutation::NoReservation) {
-            workers().for_each(|worker| self.places.reserve(locks, worker));
-        }
+        self.reserve(demand);
         Break(self.wait_for_locks(run, waited))
+    }
+
+    fn reserve(&mut self, demand: &Demand) {
+        if self.places.may_reserve(demand.locks) && !mutation::is(Mutation::NoReservation) {
+            for health in self.fleet.takers(&demand.spec, |health| demand.fits(health)) {
+                self.places.reserve(demand.locks, &health.session.worker);
+            }
+        }
     }
 
     /// A run that has waited too long for a worker is skipped.
@@ -254,6 +260,14 @@ impl<'a> Pass<'a> {
             *room = room.saturating_sub(1);
         }
         Some(session)
+    }
+
+    /// The only worker with room in its locks may not have been heard yet. A backfill gives way, because it may wait for a slot for long.
+    fn keep_place(&mut self, run: &OpenRun, demand: &Demand) -> Ruling {
+        if !demand.locks.is_empty() && self.ledger.backfill_of(run.id).is_none() {
+            self.reserve(demand);
+        }
+        Ruling::Wait
     }
 
     // ---- workers
