@@ -74,7 +74,9 @@ fn values_for(ledger: &Ledger, run: &OpenRun) -> Option<Result<Values, String>> 
         declared.extend(flow.members.iter().flat_map(|member| member.values.keys()).map(|name| (name.clone(), None)));
     }
     if place.part.is_some() {
-        let of_whole = ledger.parameters(run.id).into_iter().flat_map(|given| Values::clone(given));
+        // An earlier assignment has left the part only the values that its revision declared.
+        let all = ledger.parts_of(place.id, place.step).filter(|_| ledger.level() >= OCCURRENCES).and_then(|it| it.parameters.as_ref());
+        let of_whole = all.into_iter().chain(ledger.parameters(run.id)).flat_map(|given| Values::clone(given));
         return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
     }
     let earlier = ledger.flows.rounds.get(&place.id).and_then(|round| round.parameters.get(&place.step));
