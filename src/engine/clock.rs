@@ -319,6 +319,12 @@ impl ClockJudge {
 
     /// Why the clock is not good, as a message for people.
     pub fn trouble(&self) -> Option<String> {
+        if let ClockState::Outvoted { well_since_boot_ms: Some(_) } = self.state {
+            return Some(format!(
+                "the clock of this controller was wrong. It counts again after {} s of the right time",
+                REGAIN_MS / 1_000
+            ));
+        }
         if self.is_outvoted() {
             let others = self.others.iter().flatten();
             let offsets = others.filter_map(|id| Some(format!("{} ms from controller {id}", -self.best(*id)?.offset_ms)));

@@ -7,6 +7,8 @@ use super::gaps::is_patient;
 
 /// The time that the database gets to answer for `needs`, however small `wait_max_s` is.
 const LOOK_UP_MS: i64 = 2_000;
+/// An end that is further in the future is from a clock that was wrong, and says nothing about the present.
+const AHEAD_MS_MAX: i64 = 60_000;
 
 /// The observations of this leader about a run. A new leader begins them anew, which only makes it more patient with workers.
 #[derive(Default)]
@@ -82,7 +84,8 @@ fn last_turn_of_sibling(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<U
     let place = ledger.membership(run.id).filter(|place| place.part.is_some() && (place.worker.is_none() || is_shared()))?;
     let turns = ledger.parts_of(place.id, place.step)?.members.iter().filter_map(|part| {
         let is_holder = part.open_run().and_then(|id| ledger.open_run(id)).is_some_and(|run| run.assigned.is_some());
-        if is_holder { Some(now) } else { part.last.filter(|last| last.started_at.is_some()).map(|last| last.finished_at.min(now)) }
+        let last = part.last.filter(|last| last.started_at.is_some() && last.finished_at.since(now) <= AHEAD_MS_MAX);
+        if is_holder { Some(now) } else { last.map(|last| last.finished_at.min(now)) }
     });
     turns.max()
 }
