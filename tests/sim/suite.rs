@@ -2,7 +2,8 @@
 
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_engine::released::Engine;
-use chrono_flow_model::{JobSpec, Overlap, WorkerState};
+use chrono_flow_model::limits::LOST_AFTER_S_DEFAULT;
+use chrono_flow_model::{JobSpec, NodeId, Overlap, WorkerState};
 use chrono_flow_rpc::services::peer::MembersWish;
 use uuid::Uuid;
 
@@ -122,9 +123,12 @@ impl Sim {
     }
 
     async fn rest(&mut self) {
-        for _ in 0..100 {
-            if self.is_at_rest() {
-                break;
+        let (began_ms, mut patience_ms) = (self.now_ms, 200_000);
+        while !self.is_at_rest() && self.now_ms < began_ms + patience_ms {
+            // A run of a lost ledger, whose job is lost too, waits for its worker as long as by default.
+            let ledger = &self.witness.ledger;
+            if ledger.open_runs().any(|run| self.witness.earlier.contains(&run.id) && ledger.is_unreachable(run)) {
+                patience_ms = 200_000 + u64::from(LOST_AFTER_S_DEFAULT) * 1_000;
             }
             self.run_until(self.now_ms + 2_000).await;
         }
@@ -177,13 +181,16 @@ impl Sim {
         // Runs on a worker that is gone or was wiped end only after this time.
         spec.lost_after_s = 20;
         let made_ms = self.now_ms;
+        // A clock that was wrong must stay right for 10 s (PROTOCOL H2). That can concern all controllers that are left.
+        let is_good = |id: &NodeId| self.controllers[id].life.as_ref().is_some_and(|life| life.engine.now().is_ok());
+        let until_ms = made_ms + if self.members().iter().any(is_good) { 5_000 } else { 15_000 };
         while self.job_named("probe").is_none() {
+            check!(ChangesAccepted, self.now_ms < until_ms, "the probe does not come into the ledger: {}", self.how_it_is());
             // A refused request is retried. The leader's clock may have become right just now, or a deposed leader may just have noticed.
             if let Some(leader) = self.leader() {
                 self.change(leader, JobChange::Create(spec.clone()));
             }
             self.run_until(self.now_ms + 500).await;
-            check!(ChangesAccepted, self.now_ms < made_ms + 5_000, "the probe does not come into the ledger: {}", self.how_it_is());
         }
         let job = self.job_named("probe").expect("just seen");
         let (job, from_ms) = (job.id, job.effective_from.since(DAY) as u64);

@@ -43,6 +43,12 @@ impl Account {
         }
     }
 
+    /// The ledger has opened no run for an instant that the leader has chosen. It may know of a run that the history lacks (PROTOCOL K4).
+    pub fn pass_over(&mut self, at: UnixMs, may_have_run: bool) {
+        check!(BackfillRunsOnce, self.asked.only != Only::All && may_have_run, "{at} gets no run in {:?}", self.asked);
+        self.released.remove(&at);
+    }
+
     pub fn check_end(&self, ended: &Backfill) {
         check_eq!(BackfillRunsOnce, sorted(self.rows.values().copied()), sorted(self.released.clone()), "the runs of {ended:?}");
         check_eq!(BackfillEnds, ended.succeeded + ended.failed, self.released.len() as u64, "the counts of {ended:?}");

@@ -116,6 +116,10 @@ impl Oracle {
                 let fires = &self.fires[&job];
                 let may_have_run = |at| !is_known || fires.launched.contains_key(&at) || self.released.contains(&(job, at));
                 account.release(*from..*until, instants, fires, may_have_run);
+                let rows = after.open_runs_of(job).map(|run| (run.id, run.scheduled_at));
+                let rows = rows.chain(after.unrecorded_after(before.applied()).map(|row| (row.id, row.scheduled_at)));
+                let opened = BTreeSet::from_iter(rows.filter(|(run, _)| after.backfill_of(*run) == Some(*backfill)).map(|(_, at)| at));
+                instants.iter().filter(|at| !opened.contains(at)).for_each(|at| account.pass_over(*at, may_have_run(*at)));
                 self.released.extend(instants.iter().copied().chain(origins).map(|at| (job, at)));
                 self.overlooked.extend(instants.iter().filter(|_| is_for_missing).filter_map(|at| self.started.get(&(job, *at))));
             }

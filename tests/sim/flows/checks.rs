@@ -2,6 +2,7 @@
 
 use chrono_flow_agent::runs::Launch;
 use chrono_flow_engine::api::JobChange;
+use chrono_flow_engine::gate::wait_of;
 use chrono_flow_model::{JobId, JobSpec, Reason};
 
 use crate::sim::Sim;
@@ -36,7 +37,8 @@ impl Sim {
         let until_ms = self.now_ms + END_MS_MAX;
         while self.witness.ledger.open_flows().next().is_some() {
             let ledger = self.witness.ledger.clone();
-            check!(FlowGoesOn, self.now_ms < until_ms, "a flow never ends: {:#?}", (ledger.open_flows().next(), ledger.open_runs().next()));
+            let waits = || Vec::from_iter(ledger.open_runs().map(|run| (run, wait_of(&ledger, run.id, self.now()))));
+            check!(FlowGoesOn, self.now_ms < until_ms, "a flow never ends: {:?}", (waits(), ledger.open_flows().next()));
             if let Some(leader) = self.leader() {
                 self.drain(leader, false);
                 for job in ledger.jobs_after(JobId(0)).map(|job| job.unpack()).filter(|job| job.spec.schedule.is_some()) {

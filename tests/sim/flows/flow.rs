@@ -15,6 +15,8 @@ pub struct Flow {
     pub steps: BTreeMap<JobId, Step>,
     pub resumes: u32,
     pub is_cancelled: bool,
+    /// It is the retry of a lost run that did not fan out, and that has turned out to be a success.
+    pub is_needless: bool,
     /// The steps before a resume that has not run yet.
     pub before: Option<BTreeMap<JobId, Step>>,
 }
@@ -80,7 +82,7 @@ impl Flow {
             (*job, Step { after, is_orphan, ..Step::default() })
         };
         let steps = later.iter().map(step).chain([(root.job_id, Step::default())]).collect();
-        Flow { root: root.job_id, due: root.scheduled_at, steps, resumes: 0, is_cancelled: false, before: None }
+        Flow { root: root.job_id, due: root.scheduled_at, steps, resumes: 0, is_cancelled: false, is_needless: false, before: None }
     }
 
     pub fn step(&mut self, job: JobId) -> &mut Step {
@@ -202,7 +204,7 @@ impl Flow {
             let left = open.filter(|run| self.is_cancelled && run.cancel.is_none()).find(|run| !ledger.is_spread(run.id));
             check_eq!(NoStartAfterStop, left, None, "a member of a cancelled flow is left alone");
         }
-        let is_kept = self.steps.keys().any(|job| self.is_unfinished(*job));
+        let is_kept = self.steps.keys().any(|job| self.is_unfinished(*job)) && (self.is_open() || !self.is_needless);
         let is_open = ledger.group(id).map(|group| group.ended_at.is_none());
         check_eq!(FlowGoesOn, is_open, is_kept.then(|| self.is_open()), "whether the ledger has this flow, and it is open: {self:#?}");
     }

@@ -264,6 +264,11 @@ impl Oracle {
 
     /// Notes the true outcome of a lost member.
     fn corrected(&mut self, id: RunId, applied: &Applied) -> Option<()> {
+        if !self.members.contains_key(&id) {
+            applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
+            let retry = applied.before.open_runs().find(|run| run.retry_of == Some(id) && applied.before.is_spread(run.id))?;
+            self.flows.get_mut(&self.members.get(&retry.id)?.0)?.is_needless = true;
+        }
         let (flow, part) = self.members.get(&id).filter(|_| applied.before.open_run(id).is_none())?;
         let run = applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
         let flow = self.flows.get_mut(flow)?;
