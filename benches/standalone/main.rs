@@ -9,6 +9,7 @@ mod guardian;
 mod input;
 mod jobs;
 mod lateness;
+mod memory;
 mod occurrences;
 mod readers;
 mod server;
@@ -29,6 +30,7 @@ fn main() -> anyhow::Result<()> {
         ("occurrences", occurrences::run),
         ("input", input::run),
         ("readers", readers::run),
+        ("memory", memory::run),
         ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),
     ])
 }

@@ -363,6 +363,20 @@ mod tests {
     }
 
     #[test]
+    fn a_clock_that_is_right_again_is_not_called_wrong() {
+        let mut judge = ClockJudge::new(500);
+        judge.set_others([2, 3]);
+        let mut trouble = |offset_ms, boot_ms| {
+            [2, 3].into_iter().for_each(|id| judge.sample(Source::Controller(id), offset_ms, 0, boot_ms));
+            judge.observe(reading(boot_ms, boot_ms));
+            judge.trouble().unwrap_or_default()
+        };
+        assert!(trouble(3_000, 0).contains("is wrong: it differs by -3000 ms"));
+        assert!(trouble(0, 1_000).ends_with("was wrong. It counts again after 10 s of the right time"));
+        assert_eq!(trouble(0, 11_000), "");
+    }
+
+    #[test]
     fn a_clock_jump_suspends_scheduling_until_the_clock_is_steady() {
         let mut judge = ClockJudge::new(500);
         judge.set_others([]);

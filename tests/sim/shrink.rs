@@ -15,7 +15,7 @@ use crate::violation::Check;
 const STORM_MS: u64 = 90_000;
 /// These have no factor in common with the other choices by seed.
 const FLOWS_EVERY: u64 = 7;
-const CALENDARS_EVERY: u64 = 11;
+pub const CALENDARS_EVERY: u64 = 11;
 /// Shorter times to try.
 const SHORTER_MS: [u64; 6] = [10_000, 20_000, 30_000, 40_000, 55_000, 70_000];
 /// How long to simplify. Nextest stops a test after 180 s.

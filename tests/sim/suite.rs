@@ -15,7 +15,7 @@ use crate::flows;
 use crate::mending::Mend;
 use crate::network::Weather;
 use crate::random::{OnPanic, seeds};
-use crate::shrink::{self, Storm};
+use crate::shrink::{self, CALENDARS_EVERY, Storm};
 use crate::sim::Sim;
 use crate::users::JOBS_MAX;
 use crate::worker::Worker;
@@ -252,6 +252,23 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
     assert!(all.len() < 30 || storm.flows_every == 0 || storm.calendars_every == 1 || has_all, "the flows are too quiet to show anything");
     let has_all = ![on, back, skips, backfilled, covered].contains(&0);
     assert!(all.len() < 30 || storm.calendars_every == 0 || has_all, "the calendars are too quiet to show anything");
+}
+
+/// Each of these has a meeting that only one history in hundreds has.
+#[test]
+fn rare_histories_keep_all_rules() {
+    use Trouble::*;
+    for (seed, focus, flows_every) in [
+        (1_171, IsolatesWorker, 1),         // The only worker with room in a lock is not heard yet.
+        (880_100, KillsWorker, 2),          // A part is assigned twice, and its job loses and regains a parameter.
+        (943_020, ForgivesClocks, 2),       // A part waits for a closed lock, and its sibling has ended in the future.
+        (936_004, RecorderStalls, 2),       // A late success ends a retry that has fanned out.
+        (940_005, RestoresStore, 2),        // A backfill passes over a time that the history has lost.
+        (930_021, SetsClockWhileAsking, 2), // The clocks of all members were wrong.
+    ] {
+        let _name_the_seed = OnPanic(seed);
+        live_in(seed, &Storm { flows_every, calendars_every: CALENDARS_EVERY, ..Storm::with(Some(focus)) });
+    }
 }
 
 /// The lease of the new session is over when the worker reads the answer.
