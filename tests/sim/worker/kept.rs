@@ -74,7 +74,9 @@ impl Retired {
                 let event = match *notice {
                     Notice::Spawned { .. } => KeptEvent::Started { pid: 0, start_time_ticks: 0, at: now.wall() },
                     Notice::Stopping { why, .. } => KeptEvent::Stopping(why),
-                    Notice::Exited { exit, .. } => KeptEvent::Exited { exit, at: now.wall(), is_last: true },
+                    Notice::Exited { exit, .. } => {
+                        KeptEvent::Exited { exit, at: now.wall(), is_last: !self.guardian.processes.contains_key(token) }
+                    }
                     Notice::GroupGone { .. } => {
                         runs.captured(*theirs, captured(habit(&run.launch)[2]));
                         runs.kept_event(now, *theirs, KeptEvent::Wrote(Ok(written(&run.launch))));
