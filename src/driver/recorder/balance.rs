@@ -198,7 +198,8 @@ async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compa
             past.extend(page.into_iter().filter(|past| jobs.contains(&past.job.id)));
         }
         for job in jobs {
-            let due = due::instants(ledger, &past, job, from, to);
+            // Deciding pauses after a jump of the clock. Those fires are late, and not lost.
+            let due = due::instants(ledger, &past, job, from, to.min(ledger.decided_up_to(job)).max(from));
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
             // A backup names only so many of the runs that were open (PROTOCOL A6).
             let at = inner.clock.wall();
