@@ -11,7 +11,7 @@ use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
 use chrono_flow_model::trouble::some_names;
-use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, UnixMs};
+use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, Trigger, UnixMs};
 use std::collections::BTreeSet;
 
 use super::work::Work;
@@ -134,6 +134,10 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             Some(first) => {
                 let until = run.scheduled_at.plus_secs(1);
                 format!("chrono-flow job backfill {} --from {first} --until {until} --only all", ledger.root_of(run.job_id))
+            }
+            // Nobody knows whether it began a flow, so a repeat must say so.
+            None if run.trigger == Trigger::Manual && run.flow.is_none() && ledger.children_of(run.job_id).next().is_some() => {
+                format!("chrono-flow run repeat {} --from {}", run.id, run.job_id)
             }
             None => format!("chrono-flow run repeat {}", run.id),
         };

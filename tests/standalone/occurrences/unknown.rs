@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{DAY_MS, NEVER, Site, assert_has, schedule_for};
+use super::site::{DAY_MS, NEVER, Site, assert_has, schedule_for, subject};
 use crate::api::instant;
 use crate::server::{eventually, now_ms, wait_until_ms};
 
@@ -136,7 +136,9 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
         (job, due)
     });
     site.restore();
-    site.hears("ops", &["a/plain missed", "b/root missed", "c/sum missed"]);
+    let mut messages = site.messages("ops", 3);
+    messages.sort_by_key(subject);
+    assert_eq!(Vec::from_iter(messages.iter().map(subject)), ["a/plain missed", "b/root missed", "c/sum missed"]);
     for (job, due) in work {
         site.ends(job, due, "unknown");
         assert_listed_as_unknown(&site, job);
@@ -146,7 +148,8 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
     let (root, due) = work[1];
     site.clear(root, "hold");
     assert_eq!(site.ask("repeat", root, due, json!({}), 409)["code"], "history_unknown");
-    site.ask("repeat", root, due, json!({"from": root}), 202);
+    let (_, advice) = messages[1]["data"]["text"].as_str().unwrap().split_once("again: chrono-flow ").unwrap();
+    site.client().ok(advice.lines().next().unwrap());
     site.ends("b/step", due, "done");
 }
 
