@@ -15,7 +15,7 @@ use crate::screen::{Screen, Waiting, note, or_empty};
 use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
 use chrono_flow_api::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::trouble::{SINGLES_MAX, and_others, groups};
+use chrono_flow_model::trouble::{SINGLES_MAX, and_others, for_each, groups};
 use chrono_flow_model::version::with_commit;
 
 /// The pause between checks of a new member, and between repeated requests.
@@ -92,7 +92,8 @@ fn verdict(screen: &Screen, troubles: Vec<TroubleSummary>) -> Result<(), Failure
         let TroubleSummary { summary, since, impact, action, .. } = group.remove(0);
         let since = group.iter().map(|other| other.since).fold(since, Ord::min);
         let others = Vec::from_iter(group.into_iter().filter_map(|other| other.subject));
-        let summary = if others.is_empty() { summary } else { and_others(&summary, &others) + "." };
+        let (summary, action) =
+            if others.is_empty() { (summary, action) } else { (and_others(&summary, &others) + ".", for_each(&action)) };
         screen.line("")?;
         screen.details(&[("wrong", summary), ("since", screen.when(since)), ("means", impact), ("do", action)])?;
     }

@@ -117,6 +117,12 @@ fn many_dead_workers_are_one_trouble_and_hide_no_other() {
 }
 
 #[test]
+fn nobody_is_told_to_start_an_embedded_database() {
+    let found = troubles(&Facts { is_standalone: true, store: Some("the disk is full".into()), ..good() });
+    assert!(found[0].action.starts_with("Free space") && found[0].impact.contains("jobs stop"), "{found:?}");
+}
+
+#[test]
 fn a_trouble_of_a_machine_has_the_same_alarm_on_every_controller() {
     let mut own = Facts { own: Some(3), ..good() };
     own.premises.certificates[0].1 = NOW;
