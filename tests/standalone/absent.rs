@@ -163,6 +163,43 @@ fn a_valid_invitation_lets_in_a_worker_whose_certificate_has_expired() {
 }
 
 #[test]
+#[ignore = "needs libfaketime"]
+fn runs_that_wait_for_an_absent_worker_are_a_trouble_and_then_take_turns_at_their_lock() {
+    let mut site = Site::prepare();
+    let clock = Clock::give(&mut site.server);
+    site.start();
+    site.api.call("PUT", "/locks/db", &[], Some("{}")).expect(201);
+    let job = |name| json!({"name": name, "command": "true", "locks": ["db"], "wait_max_s": 60, "worker_selector": {"zone": "eu"}});
+    let runs = ["one", "two", "three"].map(|name| site.api.run_now(&site.api.put(job(name)), None));
+    let has_trouble = || site.api.get("/cluster").text.contains("No connected worker matches some jobs that are due: one, two, three");
+    assert!(!has_trouble());
+    clock.set(360);
+    eventually("it is a trouble", || has_trouble().then_some(()));
+    site.admin.ok("worker label standalone zone=eu");
+    assert_eq!(runs.map(|run| site.api.wait_ended(run["id"].as_str().unwrap()).state), ["succeeded"; 3]);
+    eventually("the trouble is over", || (!has_trouble()).then_some(()));
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn the_fires_that_a_machine_has_slept_through_are_not_called_lost() {
+    let mut site = Site::prepare();
+    let clock = Clock::give(&mut site.server);
+    // All its clocks jump, so the count of the due runs wakes together with the decisions.
+    site.server.env.iter_mut().filter(|(name, _)| name.ends_with("DONT_FAKE_MONOTONIC")).for_each(|(_, value)| *value = "0".into());
+    site.start();
+    let job = site.api.put(json!({"name": "often", "schedule": "*/5 * * * *", "command": "true"}));
+    for hours in 1..=6 {
+        clock.set(hours * HOUR_S);
+        wait_until_ms(now_ms() + 1_500);
+    }
+    // The server closes a connection that has been idle for hours.
+    let runs = || site.api.try_call("GET", &format!("/jobs/{}/runs", job["id"]), &[], None).ok();
+    eventually("its fires are decided", || runs().filter(|runs| runs.text.contains("scheduled_at")));
+    assert!(!site.server.log().concat().contains("missing in the history"), "{}", site.server.tail());
+}
+
+#[test]
 fn a_valid_invitation_lets_in_a_worker_that_was_forgotten() {
     let mut site = Site::prepare();
     site.start();

@@ -1,5 +1,5 @@
 //! Finds the jobs that name a deleted job, a missing lock or a missing calendar, and the workers that are too old for flows.
-//! It also reports an invariant that `apply` has found broken.
+//! It also reports the jobs without a worker, and an invariant that `apply` has found broken.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::query::troubles::trouble;
+use chrono_flow_engine::query::troubles::{trouble, unmatched};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::limits::FLOW_KEPT_MS;
@@ -33,6 +33,11 @@ pub async fn watch(inner: &Arc<EngineState>) {
             has_calendars = lacking.is_empty();
         }
         let broken = broken_invariant(&ledger);
+        let mut unmatched = None;
+        if ledger.open_runs().next().is_some() {
+            let now = inner.clock.wall();
+            unmatched = inner.look_aside(ledger.clone(), move |ledger| unmatched::troubles(ledger, now)).await;
+        }
         // During an import, a parent may still come.
         let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
         let mut found = if has_ties {
@@ -47,7 +52,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
             of_jobs("calendar_missing", "some jobs name calendars that don't exist", means, lacking)
                 .map(|found| found.advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")),
         );
-        found.extend(broken);
+        found.extend(broken.into_iter().chain(unmatched));
         *inner.job_health.broken_ties.locked() = found;
         inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }

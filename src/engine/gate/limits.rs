@@ -47,6 +47,11 @@ impl Waited {
         self.excused_until = Some(until);
     }
 
+    /// No worker could take the run. That time does not count for `wait_max_s`, or the run would be skipped when one returns.
+    pub fn lack_worker(&mut self, now: UnixMs) {
+        self.excused_until = Some(now);
+    }
+
     pub fn reaches_wait_max(&mut self, ledger: &Ledger, run: &OpenRun, ties: &Ties, now: UnixMs) -> bool {
         let grace_ms = if lacks_look_up(ledger, run, ties) { LOOK_UP_MS } else { 0 };
         let limit_ms = (i64::from(ties.wait_max_s) * 1000).max(grace_ms);

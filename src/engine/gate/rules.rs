@@ -219,6 +219,9 @@ impl<'a> Pass<'a> {
     /// A run that has waited too long for a worker is skipped.
     fn check_deadline(&mut self, run: &OpenRun, waited: &mut Waited, demand: &Demand, supply: Supply) -> Check {
         let waited_ms = waited.unblock(self.ledger, run, self.now);
+        if supply == Supply::Nobody {
+            waited.lack_worker(self.now);
+        }
         // A backfill always waits for a spare slot, but never for the absent worker of a part.
         let is_exempt = match supply {
             Supply::Workers { .. } => self.ledger.backfill_of(run.id).is_some(),

@@ -4,10 +4,12 @@
 //! Failed runs are not listed. They belong to jobs, and each has its own reason.
 //!
 //! - `facts`: what the list follows from. `workers`, `hosts` and `credentials` have the troubles of these parts, and this file the rest.
+//! - `unmatched` finds the jobs without a worker. That takes longer, so the driver asks it separately.
 
 pub mod credentials;
 mod facts;
 mod hosts;
+pub mod unmatched;
 mod workers;
 
 use std::collections::BTreeMap;
@@ -24,6 +26,7 @@ pub use facts::{Facts, HostFacts, Queue};
 
 /// From this fill level, the size of all jobs is a trouble.
 const JOBS_PERCENT: u64 = 90;
+const MEND_EMBEDDED: &str = "Free space on the disk of the data directory, or repair it. The server then writes everything that waits.";
 /// The way on for a cluster without a majority, for all messages that meet one.
 pub const MAJORITY_LOST: &str =
     "If more than half of the controllers are lost for good, stop the others, and run `chrono-flow recover` there";
@@ -180,13 +183,19 @@ fn time_zones(facts: &Facts) -> Vec<Trouble> {
 fn database(facts: &Facts) -> Vec<Trouble> {
     let Queue { is: runs, max: runs_max } = facts.runs;
     let (mib, mib_max) = (facts.changes.is >> 20, facts.changes.max >> 20);
-    let bring_back = "Start the database, or find out why it is slow. The controllers then write everything that waits.";
+    let or_embedded = |advice| if facts.is_standalone { MEND_EMBEDDED } else { advice };
+    let bring_back = or_embedded("Start the database, or find out why it is slow. The controllers then write everything that waits.");
     let mut found = Vec::new();
     if let Some(why) = &facts.store {
         found.push(
             trouble("database_away", &format!("the database is unreachable: {why}"))
-                .means("Jobs run as usual, and you can change them. Old runs are missing. New history waits for the database.")
-                .advise("Start the database, and check that this controller reaches it. The controllers then write everything that waits."),
+                .means(match facts.is_standalone {
+                    true => "New history waits for the database. If its disk is full, jobs stop soon, and so does this server.",
+                    false => "Jobs run as usual, and you can change them. Old runs are missing. New history waits for the database.",
+                })
+                .advise(or_embedded(
+                    "Start the database, and check that this controller reaches it. The controllers then write everything that waits.",
+                )),
         );
     }
     if facts.runs.is_full() {

@@ -1,0 +1,29 @@
+//! The jobs whose due runs wait for a worker that is not there. With `catch_up`, they do so for a day, and no run ends that could tell it.
+
+use std::collections::BTreeSet;
+
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::trouble::{some_names, trouble};
+use chrono_flow_model::{JobId, Trouble, UnixMs};
+
+/// Long enough for a reboot, or for a machine that is started on demand.
+const WAIT_MS_MAX: i64 = 300_000;
+
+/// Reads all open runs.
+pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
+    let waiting = ledger.open_runs().filter(|run| run.assigned.is_none() && now.since(run.start_at) >= WAIT_MS_MAX);
+    let jobs: BTreeSet<JobId> = waiting.filter(|run| !ledger.is_spread(run.id)).map(|run| run.job).collect();
+    let connected = BTreeSet::from_iter(ledger.sessions().take_while(|_| !jobs.is_empty()).map(|session| &session.worker));
+    let specs = jobs.iter().filter_map(|job| Some(ledger.job(*job)?.spec));
+    let unmatched = specs.filter(|spec| ledger.workers_for(spec).iter().all(|worker| !connected.contains(worker)));
+    let names = Vec::from_iter(unmatched.map(|spec| spec.name.to_string()));
+    // `no_worker` stands for all jobs.
+    if names.is_empty() || connected.is_empty() {
+        return None;
+    }
+    let lead = "no connected worker matches some jobs that are due";
+    let found = trouble("no_matching_worker", &format!("{lead}: {}", some_names(&names)))
+        .means("Their runs wait, as long as `catch_up` allows. Then they are skipped.")
+        .advise("Start a worker with the labels of their `worker_selector`, or change that.");
+    Some(found.concerns(lead, names))
+}
