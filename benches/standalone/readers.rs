@@ -16,6 +16,7 @@ const FIRES_PER_S: usize = 50;
 const DENSE_JOBS: usize = 1_000;
 const FAN_OUTS: usize = 10;
 const SHARDS_EACH: u32 = 10_000;
+const ENDED_SHARDS: u32 = 5_000;
 const LATE_JOBS: usize = 5_000;
 /// Each fire of a closed day must be compared with those of the next working day.
 const DENSE: &str = "* * * * * MON-FRI; * * * * * SAT,SUN";
@@ -44,7 +45,7 @@ pub fn run(effort: Effort) -> Result<()> {
     let with_calendar = |job| JobSpec { calendar: Some("week".into()), when_closed: chrono_flow::model::WhenClosed::Next, ..job };
     create(&server, (0..DENSE_JOBS).map(dense).map(with_calendar))?;
     create(&server, jobs(FIRES_PER_S, 86_400, now(), "probe", &fifo))?;
-    let run = call("POST", "/jobs/1/run", json!({}))?["id"].as_str().context("a run")?.to_owned();
+    let objects = objects(&server)?;
     sleep_until(now() + 4_000);
 
     let rest = |ms: i64| {
@@ -54,7 +55,7 @@ pub fn run(effort: Effort) -> Result<()> {
     let quiet = phase("nothing else", || rest(5_000))?;
     let mut reads = Vec::new();
     for (method, pattern, _) in chrono_flow_http::routes().filter(|(method, it, _)| *method == "GET" || it.ends_with("/preview")) {
-        let (path, body) = costliest(pattern, &run, later);
+        let (path, body) = costliest(pattern, &objects, later);
         reads.push(phase(&format!("{method} {pattern}"), || flood(&server, method, &path, &body, each_ms))?);
     }
 
@@ -104,8 +105,30 @@ fn print(starts: &[Start], quiet: &Phase, reads: &[Phase], others: [&Phase; 2]) 
     println!("\naim: a p99 of 100 or less");
 }
 
+/// The ids for the routes of runs and backfills.
+struct Objects {
+    run: String,
+    backfill: String,
+}
+
+/// Creates a fan-out that has ended, a backfill of a year that hangs, and a lock and a target named `week`.
+fn objects(server: &Server) -> Result<Objects> {
+    let call = |method: &str, path: &str, body: Value| call(server, method, path, &body);
+    let id = |answer: Value| answer["id"].as_str().map(str::to_owned).context("an id");
+    call("PUT", "/locks/week", json!({}))?;
+    server.create_target("week")?;
+    let wide = call("POST", "/jobs", json!({"name": "wide", "command": "seq 100", "fan_out": {"shards": ENDED_SHARDS}}))?;
+    let run = id(call("POST", &format!("/jobs/{}/run", wide["id"]), json!({}))?)?;
+    while call("GET", &format!("/runs/{run}"), Value::Null)?["finished_at"].is_null() {
+        sleep_until(now() + 200);
+    }
+    let past = call("POST", "/jobs", json!({"name": "past", "schedule": "0 * * * *", "command": "sleep 600", "locks": ["week"]}))?;
+    let year = json!({"from": now() - 365 * 86_400_000, "until": now() - 86_400_000, "only": "all"});
+    Ok(Objects { run, backfill: id(call("POST", &format!("/jobs/{}/backfills", past["id"]), year)?)? })
+}
+
 /// The path with its query, and the body.
-fn costliest(pattern: &str, run: &str, later: UnixMs) -> (String, Value) {
+fn costliest(pattern: &str, Objects { run, backfill }: &Objects, later: UnixMs) -> (String, Value) {
     let query = match pattern {
         "/jobs" => "?limit=1000&sort=next_run&last_occurrence=true".to_owned(),
         "/runs" | "/occurrences" | "/jobs/{id}/runs" | "/jobs/{id}/occurrences" | "/audit" => "?limit=1000".to_owned(),
@@ -114,11 +137,14 @@ fn costliest(pattern: &str, run: &str, later: UnixMs) -> (String, Value) {
         "/jobs/{id}/explain" => format!("?at={}", later + 7 * 86_400_000),
         "/ui/why" => format!("?job=dense/0&at={}", later + 7 * 86_400_000),
         "/ui/jobs" | "/ui/folder" => "?folder=dense".to_owned(),
+        "/ui/cluster/labels" => "?worker=standalone".to_owned(),
         "/ui/calendars" => "?calendar=week".to_owned(),
         "/ui/preview" => format!("?schedule={}", DENSE.replace(' ', "+")),
         _ => String::new(),
     };
-    let name = if pattern.starts_with("/calendars") { "week" } else { "dense%2F0" };
+    let name = if pattern.starts_with("/jobs") { "dense%2F0" } else { "week" };
+    let file = format!("assets/{}/icon.svg", env!("CARGO_PKG_VERSION"));
+    let pattern = &*pattern.replace("{backfill}", backfill).replace("{target}", name).replace("assets/{version}/{file}", &file);
     let path = pattern.replace("{id}", "1").replace("{run}", run).replace("{name}", name).replace("{path}", "dense");
     let preview = json!({"schedule": DENSE, "calendar": "week", "when_closed": "next", "from": "2027-03-06T00:00:00Z", "count": 100});
     (path.replace(['{', '}'], "") + &query, if pattern == "/schedules/preview" { preview } else { Value::Null })
@@ -127,7 +153,7 @@ fn costliest(pattern: &str, run: &str, later: UnixMs) -> (String, Value) {
 /// Sends one request again and again from all clients.
 fn flood(server: &Server, method: &str, path: &str, body: &Value, ms: u128) -> Result<()> {
     let began = Instant::now();
-    // Some routes have no object here, and are measured with their error.
+    // The routes for signing in need a provider, and are measured with their error.
     if let Err(error) = send(server, method, path, body) {
         println!("{method} {path}: {error}");
     }
