@@ -259,11 +259,12 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
 fn rare_histories_keep_all_rules() {
     use Trouble::*;
     for (seed, focus, flows_every) in [
-        (1_171, IsolatesWorker, 1),         // The only worker with room in a lock is not heard yet.
-        (880_100, KillsWorker, 2),          // A part is assigned twice, and its job loses and regains a parameter.
-        (943_020, ForgivesClocks, 2),       // A part waits for a closed lock, and its sibling has ended in the future.
-        (936_004, RecorderStalls, 2),       // A late success ends a retry that has fanned out.
-        (940_005, RestoresStore, 2),        // A backfill passes over a time that the history has lost.
+        (2_007_002, CutsPowerAtAWrite, 2), // A deposed leader wakes, and gets the end of a run that has moved meanwhile.
+        (1_171, IsolatesWorker, 1),        // The only worker with room in a lock is not heard yet.
+        (880_100, KillsWorker, 2),         // A part is assigned twice, and its job loses and regains a parameter.
+        (943_020, ForgivesClocks, 2),      // A part waits for a closed lock, and its sibling has ended in the future.
+        (936_004, RecorderStalls, 2),      // A late success ends a retry that has fanned out.
+        (940_005, RestoresStore, 2),       // A backfill passes over a time that the history has lost.
         (930_021, SetsClockWhileAsking, 2), // The clocks of all members were wrong.
     ] {
         let _name_the_seed = OnPanic(seed);

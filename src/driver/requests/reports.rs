@@ -245,10 +245,11 @@ fn outcome_of(row: Run) -> Outcome {
     Outcome { state, reason, started_at, finished_at, exit_code, signal, error, output_bytes, output_truncated }
 }
 
-/// Whether the run belongs to another worker or another epoch by now.
+/// Whether the run belongs to another worker or a later epoch by now. An earlier epoch only shows that this node lags behind, as a leader
+/// does that has slept through its successor's term (PROTOCOL E5).
 fn has_moved(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bool {
     if let Some(assigned) = ledger.open_run(run).and_then(|run| run.assigned.as_ref()) {
-        return assigned.epoch != epoch;
+        return assigned.epoch > epoch;
     }
     ledger.run(run).and_then(|run| run.worker_id).is_some_and(|its| its != *worker)
 }
