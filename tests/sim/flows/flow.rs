@@ -238,6 +238,8 @@ impl Step {
         let is_right = match self.whole.end {
             None => !open.is_empty(),
             Some(_) if open.len() + pending > 0 => false,
+            // An earlier attempt, which had no parts, has reported its success late.
+            Some((Succeeded, _)) if self.whole.ended != self.whole.run && succeeded + failed == 0 => true,
             Some((Succeeded, _)) => failed == 0 && succeeded > 0,
             Some(_) => succeeded < self.parts.len(),
         };

@@ -72,7 +72,9 @@ impl Gate {
                 && after.open_run(run.id).is_some()
         };
         let mut taken = Vec::new();
-        for (run, session) in admitted.iter().filter_map(|(run, session)| before.open_run(*run).zip(before.session(*session))) {
+        // A leader whose proposals hang plans the same run again. That has no effect.
+        let at_gate = |run: &RunId| before.open_run(*run).filter(|run| run.assigned.is_none());
+        for (run, session) in admitted.iter().filter_map(|(run, session)| at_gate(run).zip(before.session(*session))) {
             let (spec, worker) = (&jobs.specs[&run.job], &session.worker);
             taken.push((spec, worker));
             for name in &spec.locks {
