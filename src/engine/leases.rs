@@ -252,6 +252,8 @@ impl Leases {
             let is_dead = now.boot_ms - lease.over_boot_ms? >= drifted(kill_grace_ms + KILL_MS_MAX);
             (is_dead || mutation::is(Mutation::RetriesAtOnce)).then(|| "its worker has lost the connection, and has stopped it".to_owned())
         } else {
+            // A clock that was ahead must not make the wait longer.
+            let ended_at = if ended_at > now.wall { now.wall - (now.boot_ms - lease.over_boot_ms?) } else { ended_at };
             let silent_since = ended_at - lease_ms();
             let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;
             (is_given_up && self.kept_ms(ledger, run, now.boot_ms).is_none())

@@ -260,6 +260,7 @@ fn rare_histories_keep_all_rules() {
     use Trouble::*;
     for (seed, focus, flows_every) in [
         (2_007_002, CutsPowerAtAWrite, 2), // A deposed leader wakes, and gets the end of a run that has moved meanwhile.
+        (2_043_027, ForgivesClocks, 2),    // A session has ended in the future, and its runs wait for their worker.
         (1_171, IsolatesWorker, 1),        // The only worker with room in a lock is not heard yet.
         (880_100, KillsWorker, 2),         // A part is assigned twice, and its job loses and regains a parameter.
         (943_020, ForgivesClocks, 2),      // A part waits for a closed lock, and its sibling has ended in the future.
