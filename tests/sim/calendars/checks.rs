@@ -89,7 +89,9 @@ impl Sim {
             let revisions = &oracle.revisions[job];
             if revisions[0].revision == 1 && !witness.were_clocks_wrong {
                 let past = revisions.windows(2).map(|pair| PastRevision { job: pair[0].clone(), replaced_at: pair[1].effective_from });
-                let due = due::instants(ledger, &Vec::from_iter(past), *job, DAY, DAY + self.now_ms as i64);
+                // A leader with a wrong clock still deletes jobs, and ends their moves at its time (PROTOCOL H1).
+                let until = recorded.iter().copied().fold(DAY + self.now_ms as i64, Ord::max);
+                let due = due::instants(ledger, &Vec::from_iter(past), *job, DAY, until);
                 check_eq!(DueIsRecorded, due, recorded, "the balance of job {job}");
             }
         }

@@ -204,7 +204,8 @@ impl Flow {
             let left = open.filter(|run| self.is_cancelled && run.cancel.is_none()).find(|run| !ledger.is_spread(run.id));
             check_eq!(NoStartAfterStop, left, None, "a member of a cancelled flow is left alone");
         }
-        let is_kept = self.steps.keys().any(|job| self.is_unfinished(*job)) && (self.is_open() || !self.is_needless);
+        let is_dropped = self.is_needless && !self.is_open() && self.steps[&self.root].whole.tried.is_none();
+        let is_kept = self.steps.keys().any(|job| self.is_unfinished(*job)) && !is_dropped;
         let is_open = ledger.group(id).map(|group| group.ended_at.is_none());
         check_eq!(FlowGoesOn, is_open, is_kept.then(|| self.is_open()), "whether the ledger has this flow, and it is open: {self:#?}");
     }
