@@ -214,6 +214,13 @@ fn a_resume_keeps_the_successes_from_before_a_repeat_that_never_started() {
 }
 
 #[test]
+#[should_panic = "recovery s"]
+fn the_late_success_is_lost_if_such_a_repair_replaces_the_flow() {
+    mutation::switch(&[Mutation::UnstartedRepairReplaces]);
+    a_late_success_counts_if_the_repair_of_its_flow_never_starts();
+}
+
+#[test]
 fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
     for (is_repeat, is_during_repair, repairs) in [(false, false, 1), (false, true, 1), (true, false, 2), (true, true, 2)] {
         let mut world = world(7);

@@ -10,8 +10,13 @@ use crate::faults::Trouble;
 use crate::suite::live_with;
 use crate::violation::Check;
 
-/// Too rare here: an order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
-const CAUGHT_ELSEWHERE: Mutation = Mutation::SessionNotChecked;
+/// These are too rare here.
+const CAUGHT_ELSEWHERE: [Mutation; 2] = [
+    // An order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
+    Mutation::SessionNotChecked,
+    // A lost step must report its success around a repair that never starts. `tests/engine/occurrences.rs` tests it.
+    Mutation::UnstartedRepairReplaces,
+];
 
 /// The check that fails in this history with this bug, if any.
 fn failed_check(mutation: Mutation, seed: u64, live: fn(u64)) -> Option<Check> {
@@ -50,7 +55,7 @@ fn every_mutation_is_caught() {
     let all = source.split("pub enum Mutation {").nth(1).and_then(|rest| rest.split("\n}").next()).expect("the list");
     let names =
         all.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.is_empty()).map(|line| line.trim_end_matches(','));
-    let is_listed = |name: &&str| CAUGHT.iter().chain([&CAUGHT_ELSEWHERE]).any(|mutation| format!("{mutation:?}") == **name);
+    let is_listed = |name: &&str| CAUGHT.iter().chain(&CAUGHT_ELSEWHERE).any(|mutation| format!("{mutation:?}") == **name);
     let missing: Vec<&str> = names.filter(|name| !is_listed(name)).collect();
     assert!(missing.is_empty(), "nothing is said of {missing:?}");
 }
@@ -160,7 +165,6 @@ caught! {
     j6_covers_any_end CoversAnyEnd by TimeIsCovered within 6 in calendars;
     k1_skipped_step_is_done SkippedStepIsDone by GreenMeansDone within 24 in promises;
     k1_unstarted_try_counts UnstartedTryCounts by OneAnswer within 24 in promises;
-    k1_unstarted_repair_replaces UnstartedRepairReplaces by OneAnswer within (41796 to 41796) in promises;
     k2_any_success_recovers AnySuccessRecovers by AlarmEndsWithCause within 24 in promises;
     k2_snapshot_without_health SnapshotWithoutHealth by SameLedger within 24 in promises;
     k2_forgets_vanished ForgetsVanished by AlarmEndsWithCause within 1 in absence;
