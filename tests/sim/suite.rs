@@ -1,9 +1,10 @@
 //! Runs histories with fixed seeds, and checks that the same seed gives the same history.
 
+use chrono_flow_consensus::MemberRole;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_engine::released::Engine;
 use chrono_flow_model::limits::LOST_AFTER_S_DEFAULT;
-use chrono_flow_model::{JobSpec, NodeId, Overlap, WorkerState};
+use chrono_flow_model::{JobSpec, Overlap, WorkerState};
 use chrono_flow_rpc::services::peer::MembersWish;
 use uuid::Uuid;
 
@@ -181,9 +182,10 @@ impl Sim {
         // Runs on a worker that is gone or was wiped end only after this time.
         spec.lost_after_s = 20;
         let made_ms = self.now_ms;
-        // A clock that was wrong must stay right for 10 s (PROTOCOL H2). That can concern all controllers that are left.
-        let is_good = |id: &NodeId| self.controllers[id].life.as_ref().is_some_and(|life| life.engine.now().is_ok());
-        let until_ms = made_ms + if self.members().iter().any(is_good) { 5_000 } else { 15_000 };
+        // A clock that was wrong must stay right for 10 s (PROTOCOL H2). That can concern all voters that are left.
+        let is_good = |id| self.controllers[&id].life.as_ref().is_some_and(|life| life.engine.now().is_ok());
+        let mut members = self.leader().and_then(|id| self.controllers[&id].status()).into_iter().flat_map(|status| &status.members);
+        let until_ms = made_ms + if members.any(|it| it.role == MemberRole::Voter && is_good(it.id)) { 5_000 } else { 15_000 };
         while self.job_named("probe").is_none() {
             check!(ChangesAccepted, self.now_ms < until_ms, "the probe does not come into the ledger: {}", self.how_it_is());
             // A refused request is retried. The leader's clock may have become right just now, or a deposed leader may just have noticed.
