@@ -1,6 +1,7 @@
 //! Tests of TCP between controllers and workers: accepted and refused callers, and consensus over real connections.
 
 mod carried;
+mod chains;
 mod founding;
 mod group;
 mod handshake;

@@ -172,7 +172,7 @@ fn a_certificate_is_trusted_if_curl_trusts_it() {
         ("v1-old", "ca", "has expired"),
         ("marked", "ca", ""),
         ("by-leaf", "leaf", "unknown authority"),
-        ("by-mail", "for-mail", "unknown authority"),
+        ("by-mail", "for-mail", "may not sign for servers"),
         ("for-clients", "for-clients", "not for a server"),
         ("for-signing", "for-signing", "not for a server"),
         ("by-long", "long", "has no alternative names"),

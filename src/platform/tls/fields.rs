@@ -4,13 +4,20 @@ use core::net::IpAddr;
 
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use tokio_rustls::rustls::{CertificateError, Error};
-use x509_cert::Certificate;
-use x509_cert::der::oid::AssociatedOid;
+use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+use x509_cert::der::oid::{AssociatedOid, ObjectIdentifier};
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameConstraints, SubjectAltName};
+
+/// Some authorities write longer serial numbers than RFC 5280 allows.
+pub(super) type Certificate = CertificateInner<Raw>;
+
+/// Old authorities have these usages of Microsoft and Netscape in place of `serverAuth`.
+const GATED_CRYPTO: [ObjectIdentifier; 2] =
+    [ObjectIdentifier::new_unwrap("1.3.6.1.4.1.311.10.3.3"), ObjectIdentifier::new_unwrap("2.16.840.1.113730.4.1")];
 
 pub(super) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding.into())
@@ -18,6 +25,10 @@ pub(super) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
 
 pub(super) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     Ok(certificate.tbs_certificate.subject_public_key_info.to_der().map_err(|_| CertificateError::BadEncoding)?.into())
+}
+
+pub(super) fn extension<'a, T: Decode<'a> + AssociatedOid>(certificate: &'a Certificate) -> Option<T> {
+    certificate.tbs_certificate.get().ok()?.map(|(_, extension)| extension)
 }
 
 /// Whether a certificate lacks an extension, or the extension allows something.
@@ -34,7 +45,7 @@ pub(super) fn may_shake_hands(certificate: &Certificate) -> bool {
 }
 
 pub(super) fn is_for_servers(certificate: &Certificate) -> bool {
-    allows(certificate, |usage: ExtendedKeyUsage| usage.0.contains(&ID_KP_SERVER_AUTH))
+    allows(certificate, |usage: ExtendedKeyUsage| usage.0.iter().any(|it| *it == ID_KP_SERVER_AUTH || GATED_CRYPTO.contains(it)))
 }
 
 pub(super) fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
@@ -48,15 +59,6 @@ pub(super) fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<()
 
 pub(super) fn has_name_limits(certificate: &Certificate) -> bool {
     !matches!(certificate.tbs_certificate.get::<NameConstraints>(), Ok(None))
-}
-
-/// Whether a certificate may sign those of servers with any name now, with `depth` authorities below it.
-pub(super) fn is_free_authority(certificate: &Certificate, depth: u8, now: UnixTime) -> bool {
-    may_sign(certificate)
-        && is_for_servers(certificate)
-        && !has_name_limits(certificate)
-        && check_dates(certificate, now).is_ok()
-        && allows(certificate, |limits: BasicConstraints| limits.path_len_constraint.is_none_or(|max| depth <= max))
 }
 
 /// Whether a certificate says that it is an authority, and has no critical extension that nothing here checks.

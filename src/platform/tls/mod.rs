@@ -1,9 +1,11 @@
-//! TLS with rustls and ring. `trust` has the certificates that clients trust, and `verifier` checks servers against them, with `fields`.
+//! TLS with rustls and ring. `trust` has the certificates that clients trust, and `verifier` checks servers against them, with `path` and
+//! `fields`.
 //! [`certificate`] has the certificate of this process, and `authority` the cluster's own certificate authorities.
 
 pub mod authority;
 pub mod certificate;
 mod fields;
+mod path;
 pub mod trust;
 mod verifier;
 

@@ -24,6 +24,17 @@ const SYSTEM_BUNDLES: [&str; 5] = [
     "/etc/ssl/cert.pem",
 ];
 
+/// The object identifiers of algorithms that OpenSSL has, and ring has not.
+const UNSUPPORTED: [(&[u8], &str); 6] = [
+    (b"\x2b\x81\x04\x00\x23", "a key on the curve P-521"),
+    (b"\x2a\x86\x48\xce\x3d\x04\x03\x04", "ECDSA with SHA-512"),
+    (b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a", "RSA-PSS with a key only for PSS, or with a salt that is not as long as its hash"),
+    (b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x05", "SHA-1"),
+    (b"\x2a\x86\x48\xce\x3d\x04\x01", "SHA-1"),
+    (b"\x06\x03\x2b\x65\x71", "Ed448"),
+];
+const SIGNATURES: &str = "RSA with SHA-256 to SHA-512, P-256 or P-384 with SHA-256 or SHA-384, or Ed25519";
+
 /// Trusted certificates. The default has none.
 #[derive(Clone, Debug)]
 pub struct Trust {
@@ -99,7 +110,34 @@ impl Trust {
 }
 
 fn read(file: &Path) -> std::io::Result<Vec<CertificateDer<'static>>> {
-    Ok(CertificateDer::pem_slice_iter(&files::pem(file)?).filter_map(Result::ok).collect())
+    let pem = files::pem(file)?;
+    let all: Vec<_> = CertificateDer::pem_slice_iter(&pem).filter_map(Result::ok).collect();
+    // Such a file can also say that a certificate must not be trusted.
+    if all.is_empty() && String::from_utf8_lossy(&pem).contains("BEGIN TRUSTED CERTIFICATE") {
+        let advice = "Convert it with `openssl x509 -in FILE -out NEW`";
+        return Err(std::io::Error::other(format!("it has OpenSSL's own format, with BEGIN TRUSTED CERTIFICATE. {advice}")));
+    }
+    Ok(all)
+}
+
+/// Names the algorithm in the identifiers of a signature and its key (RFC 5280, section 4.1.1.2).
+fn unsupported(identifiers: &[&[u8]]) -> String {
+    let has = |oid: &[u8]| identifiers.iter().any(|identifier| identifier.windows(oid.len()).any(|part| part == oid));
+    let name = UNSUPPORTED.iter().find(|(oid, _)| has(oid)).map_or("an algorithm", |(_, name)| name);
+    format!("a certificate in its chain is signed with {name}, which is not supported. Use {SIGNATURES}")
+}
+
+fn of_other(error: &(dyn std::error::Error + 'static)) -> String {
+    match error.downcast_ref() {
+        Some(webpki::Error::UnsupportedCriticalExtension) => {
+            "a certificate in its chain has a critical extension that is not supported, such as `certificatePolicies`".into()
+        }
+        Some(webpki::Error::NameConstraintViolation | webpki::Error::UnsupportedNameType) => {
+            "its authority is limited to other names, or by `dirName`, which is not supported (name constraints)".into()
+        }
+        Some(other) => format!("its certificate is not valid ({other})"),
+        None => error.to_string(),
+    }
 }
 
 /// Says why a handshake has failed, and what to do. `trust_advice` ends the sentence "To trust this certificate or authority, …".
@@ -122,10 +160,20 @@ pub fn explain(error: &Error, trust_advice: &str) -> String {
             "its certificate is not valid yet. Check the clock of this machine".into()
         }
         Error::InvalidCertificate(CertificateError::InvalidPurpose) => "its certificate is not for a server (key usage)".into(),
+        Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext { signature_algorithm_id, .. }) => {
+            unsupported(&[signature_algorithm_id])
+        }
+        Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext {
+            signature_algorithm_id,
+            public_key_algorithm_id,
+        }) => unsupported(&[signature_algorithm_id, public_key_algorithm_id]),
+        Error::InvalidCertificate(CertificateError::Other(other)) => of_other(&*other.0),
         Error::InvalidMessage(_) => "it does not speak TLS on this port. Check the port, and the scheme of the URL".into(),
         Error::AlertReceived(AlertDescription::CertificateRequired) => "it asks for a certificate of the client".into(),
         Error::PeerIncompatible(_) | Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure) => {
-            format!("{error}. It must support TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20")
+            format!(
+                "{error}. It must support TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20. Its key must be RSA, P-256, P-384 or Ed25519, and not P-521"
+            )
         }
         _ => error.to_string(),
     }

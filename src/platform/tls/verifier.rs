@@ -5,7 +5,11 @@
 //! - A certificate with its name only in the subject.
 //! - A certificate of version 1, which `openssl x509 -req` makes, or one that `openssl req -x509 -CA` has marked as an authority.
 //!
-//! The last two are refused below an authority that is limited to certain names, because only webpki can check these limits.
+//! The last two are refused below an authority that is limited to certain names, because only webpki can check these limits. Every chain
+//! must also keep the rules in `path`, which are those of OpenSSL (tests/rpc/chains.rs).
+
+use std::cell::Cell;
+use std::sync::Arc;
 
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,18 +17,21 @@ use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, ve
 use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore, SignatureScheme};
-use webpki::{RawPublicKeyEntity, anchor_from_trusted_cert};
+use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, PeerMisbehaved, RootCertStore, SignatureScheme};
+use webpki::{EndEntityCert, KeyUsage, RawPublicKeyEntity, VerifiedPath, anchor_from_trusted_cert};
+use x509_cert::Version;
 use x509_cert::der::Encode;
-use x509_cert::{Certificate, Version};
 
 use super::fields::{
-    alternative_names, check_dates, common_name, has_name_limits, is_for, is_for_servers, is_free_authority, is_marked_as_authority,
-    may_shake_hands, may_sign, parse, public_key,
+    Certificate, alternative_names, check_dates, common_name, has_name_limits, is_for, is_marked_as_authority, may_sign, parse, public_key,
 };
+use super::path::{self, Unsound};
 
 /// How many authorities may stand between a trusted certificate and one that webpki refuses.
-const INTERMEDIATES_MAX: u8 = 4;
+const INTERMEDIATES_MAX: usize = 4;
+
+/// Checks a server with the authorities above it.
+type IsSound<'a> = &'a dyn Fn(Option<&Certificate>, &[&Certificate]) -> bool;
 
 /// What a client checks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -73,34 +80,75 @@ impl Verifier {
 
     fn check_authority(&self, server: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         let authorities = self.authorities(server, chain);
-        let roots: RootCertStore = authorities.iter().map(|authority| authority.anchor.clone()).collect();
-        let by_webpki = ParsedCertificate::try_from(server)
-            .and_then(|parsed| verify_server_cert_signed_by_trust_anchor(&parsed, &roots, chain, now, self.algorithms.all));
-        let Err(refusal) = by_webpki else { return Ok(()) };
+        // The reason why a chain with valid signatures was refused.
+        let flaw = Cell::new(None);
+        let is_sound = |server: Option<&Certificate>, above: &[&Certificate]| {
+            path::check(server, above, now).map_err(|why| flaw.set(Some(why))).is_ok()
+        };
+        let Err(refusal) = self.check_by_webpki(server, chain, &authorities, now, &is_sound) else { return Ok(()) };
         let Ok(certificate) = parse(server) else { return Err(refusal) };
         let fields = &certificate.tbs_certificate;
         let is_unusual = fields.version == Version::V1 || (is_marked_as_authority(&certificate) && !has_name_limits(&certificate));
         let roots: Vec<Certificate> = authorities.into_iter().filter_map(|authority| authority.certificate).collect();
-        if !(self.trusted.contains(server) || (is_unusual && self.descends(&certificate, chain, &roots, 0, now))) {
-            return Err(if is_unusual || fields.issuer == fields.subject { CertificateError::UnknownIssuer.into() } else { refusal });
+        let is_trusted = self.trusted.contains(server) && is_sound(Some(&certificate), &[]);
+        if is_trusted || is_unusual && self.descends(&certificate, chain, &roots, &is_sound) {
+            if is_trusted || !path::looks_self_signed(&certificate) {
+                return Ok(check_dates(&certificate, now)?);
+            }
+            flaw.set(Some(Unsound::LooksSelfSigned));
         }
-        check_dates(&certificate, now)?;
-        if is_for_servers(&certificate) && may_shake_hands(&certificate) { Ok(()) } else { Err(CertificateError::InvalidPurpose.into()) }
+        Err(match flaw.get() {
+            Some(Unsound::NoServer) => CertificateError::InvalidPurpose.into(),
+            Some(flaw) => CertificateError::Other(OtherError(Arc::new(flaw))).into(),
+            None if is_unusual || fields.issuer == fields.subject => CertificateError::UnknownIssuer.into(),
+            None => refusal,
+        })
     }
 
-    /// Whether one of `roots` has signed a certificate, directly or through `chain` in its order. `depth` authorities are below.
-    fn descends(&self, certificate: &Certificate, chain: &[CertificateDer<'_>], roots: &[Certificate], depth: u8, now: UnixTime) -> bool {
-        let is_issuer = |issuer: &Certificate| {
-            issuer.tbs_certificate.subject == certificate.tbs_certificate.issuer
-                && is_free_authority(issuer, depth, now)
-                && self.has_signed(issuer, certificate)
+    fn check_by_webpki(
+        &self,
+        server: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        authorities: &[Authority],
+        now: UnixTime,
+        is_sound: IsSound<'_>,
+    ) -> Result<(), Error> {
+        let roots: RootCertStore = authorities.iter().map(|authority| authority.anchor.clone()).collect();
+        // webpki goes on with other paths if this refuses one. Certificates that only webpki can read have its checks alone.
+        let check_path = |path: &VerifiedPath<'_>| {
+            let server = parse(server).ok();
+            let between: Vec<Certificate> = path.intermediate_certificates().filter_map(|link| parse(&link.der()).ok()).collect();
+            let mut tops = authorities.iter().filter(|authority| authority.anchor == *path.anchor());
+            let is_valid = tops.any(|top| is_sound(server.as_ref(), &between.iter().chain(&top.certificate).collect::<Vec<_>>()));
+            if is_valid { Ok(()) } else { Err(webpki::Error::UnknownIssuer) }
         };
-        roots.iter().any(is_issuer)
-            || chain.split_first().filter(|_| depth < INTERMEDIATES_MAX).is_some_and(|(next, rest)| {
-                parse(next).is_ok_and(|next| {
-                    is_marked_as_authority(&next) && is_issuer(&next) && self.descends(&next, rest, roots, depth + 1, now)
-                })
-            })
+        let verify = |parsed: EndEntityCert<'_>| {
+            parsed.verify_for_usage(self.algorithms.all, &roots.roots, chain, now, KeyUsage::server_auth(), None, Some(&check_path)).is_ok()
+        };
+        if EndEntityCert::try_from(server).is_ok_and(verify) {
+            return Ok(());
+        }
+        // Only rustls can translate the errors of webpki.
+        verify_server_cert_signed_by_trust_anchor(&ParsedCertificate::try_from(server)?, &roots, chain, now, self.algorithms.all)?;
+        Err(CertificateError::UnknownIssuer.into())
+    }
+
+    /// Whether one of `roots` has signed a certificate, directly or through `chain` in its order.
+    fn descends(&self, server: &Certificate, chain: &[CertificateDer<'_>], roots: &[Certificate], is_sound: IsSound<'_>) -> bool {
+        let is_issuer = |issuer: &Certificate, below: &Certificate| {
+            issuer.tbs_certificate.subject == below.tbs_certificate.issuer && !has_name_limits(issuer) && self.has_signed(issuer, below)
+        };
+        let mut links = chain.iter().take(INTERMEDIATES_MAX).map_while(|link| parse(link).ok());
+        let mut between: Vec<Certificate> = Vec::new();
+        loop {
+            let below = between.last().unwrap_or(server);
+            if roots.iter().any(|root| is_issuer(root, below) && is_sound(Some(server), &between.iter().chain([root]).collect::<Vec<_>>()))
+            {
+                return true;
+            }
+            let Some(next) = links.next().filter(|next| is_marked_as_authority(next) && is_issuer(next, below)) else { return false };
+            between.push(next);
+        }
     }
 
     fn has_signed(&self, issuer: &Certificate, certificate: &Certificate) -> bool {
