@@ -15,6 +15,8 @@ use super::trouble::quoted;
 const ALGORITHMS: [&str; 9] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
 /// How much the clock of a provider may differ.
 const CLOCK_S_MAX: f64 = 30.0;
+/// The sizes of a modulus that ring takes.
+const RSA_BYTES: std::ops::RangeInclusive<usize> = 256..=1_024;
 
 /// A key of a provider (RFC 7517).
 pub struct Key {
@@ -23,26 +25,40 @@ pub struct Key {
 }
 
 enum Public {
-    Rsa { n: Vec<u8>, e: Vec<u8> },
+    Rsa {
+        n: Vec<u8>,
+        e: Vec<u8>,
+    },
     P256(Vec<u8>),
     P384(Vec<u8>),
     Ed25519(Vec<u8>),
+    /// With the reason.
+    Unusable(&'static str),
+}
+
+impl Public {
+    /// Some providers write numbers with padding, in the other alphabet of Base64, or with another count of leading zeros.
+    fn read(key: &Value) -> Option<Public> {
+        let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=').replace('+', "-").replace('/', "_")).ok();
+        let number = |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
+        let coordinate = |name: &str, size: usize| number(name).and_then(|it| Some([vec![0; size.checked_sub(it.len())?], it].concat()));
+        let point = |size| Some([vec![4], coordinate("x", size)?, coordinate("y", size)?].concat());
+        Some(match (key["kty"].as_str()?, key["crv"].as_str()) {
+            ("RSA", _) if !RSA_BYTES.contains(&number("n")?.len()) => Public::Unusable("it must have 2,048 to 8,192 bits"),
+            ("RSA", _) => Public::Rsa { n: number("n")?, e: number("e")? },
+            ("EC", Some("P-256")) => Public::P256(point(32)?),
+            ("EC", Some("P-384")) => Public::P384(point(48)?),
+            ("OKP", Some("Ed25519")) => Public::Ed25519(bytes("x")?),
+            _ => Public::Unusable("it must be RSA, P-256, P-384 or Ed25519"),
+        })
+    }
 }
 
 impl Key {
-    /// None if the key is not for signatures, or has an unsupported type.
+    /// None if the key is not for signatures.
     pub fn read(key: &Value) -> Option<Key> {
-        let number = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?).ok();
-        let point = || Some([vec![4], number("x")?, number("y")?].concat());
-        let public = match (key["kty"].as_str()?, key["crv"].as_str()) {
-            _ if key["use"] == "enc" => return None,
-            ("RSA", _) => Public::Rsa { n: number("n")?, e: number("e")? },
-            ("EC", Some("P-256")) => Public::P256(point()?),
-            ("EC", Some("P-384")) => Public::P384(point()?),
-            ("OKP", Some("Ed25519")) => Public::Ed25519(number("x")?),
-            _ => return None,
-        };
-        Some(Key { id: key["kid"].as_str().map(str::to_owned), public })
+        let public = Public::read(key).unwrap_or(Public::Unusable("a field is missing, or is not Base64"));
+        (key["use"] != "enc").then(|| Key { id: key["kid"].as_str().map(str::to_owned), public })
     }
 
     fn has_signed(&self, algorithm: &str, text: &str, by: &[u8]) -> bool {
@@ -114,6 +130,12 @@ impl IdToken<'_> {
     pub fn is_signed_by(&self, keys: &[Key]) -> bool {
         let is_meant = |key: &&Key| self.header.kid.is_none() || key.id.is_none() || self.header.kid == key.id;
         keys.iter().filter(is_meant).any(|key| key.has_signed(&self.header.alg, self.signed, &self.signature))
+    }
+
+    /// The reason why the key that the token names can't be used.
+    pub fn unusable_key(&self, keys: &[Key]) -> Option<&'static str> {
+        let mut named = keys.iter().filter(|key| key.id == self.header.kid || keys.len() == 1);
+        named.find_map(|key| if let Public::Unusable(why) = key.public { Some(why) } else { None })
     }
 
     /// Checks that the token is valid for `audience` at this time, in seconds since 1970. The error gives the reason.
@@ -198,8 +220,21 @@ mod tests {
             json!([]),
             json!(null),
         ] {
-            assert!(Key::read(&key).is_none(), "{key}");
+            assert!(Key::read(&key).is_none_or(|key| matches!(key.public, Public::Unusable(_))), "{key}");
         }
+    }
+
+    #[test]
+    fn a_modulus_may_have_a_leading_zero_and_padding_but_must_be_long_enough() {
+        let modulus = [0xfb; 256];
+        let padded = base64::engine::general_purpose::STANDARD.encode([&[0][..], &modulus].concat());
+        let key = Key::read(&json!({"kty": "RSA", "n": padded, "e": "AAEAAQ=="})).unwrap();
+        assert!(matches!(key.public, Public::Rsa { n, e } if n == modulus && e == [1, 0, 1]));
+        let short = Key::read(&json!({"kty": "RSA", "kid": "old", "n": URL_SAFE_NO_PAD.encode([0xfb; 128]), "e": "AQAB"})).unwrap();
+        let text = token(&pair(1).0, &json!({"alg": "RS256", "kid": "old"}), &json!({}));
+        assert_eq!(IdToken::read(&text).unwrap().unusable_key(&[pair(2).1, short]), Some("it must have 2,048 to 8,192 bits"));
+        let document = json!({"issuer": "i", "jwks_uri": "k", "scopes_supported": null});
+        assert!(serde_json::from_value::<crate::oidc::document::Document>(document).unwrap().scopes_supported.is_empty());
     }
 
     #[test]

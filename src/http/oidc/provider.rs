@@ -116,7 +116,8 @@ impl Provider {
             None => self.about_now().await.or_else(|trouble| self.look().about.ok_or(trouble))?,
         };
         if !token.is_signed_by(&about.keys) {
-            return Err(Trouble::Refused("the ID token is not signed by its issuer".into()));
+            let unusable = token.unusable_key(&about.keys).map(|why| format!("the key of the ID token at its issuer can't be used: {why}"));
+            return Err(Trouble::Refused(unusable.unwrap_or_else(|| "the ID token is not signed by its issuer".into())));
         }
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         token.check(&about.document.issuer, audience, since_epoch.as_secs_f64()).map_err(Trouble::Refused)?;
