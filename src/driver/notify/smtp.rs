@@ -2,6 +2,7 @@
 //! Only `smtp://…?tls=none` uses plain text, for a relay on the same machine, and then without a password.
 
 use std::fmt;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -40,8 +41,21 @@ pub(super) struct Reply {
     lines: Vec<String>,
 }
 
+/// RFC 5321, section 4.1.4, asks for the name of the host. Servers refuse one that is not fully qualified, as in most containers.
+fn greeting_name(given: Option<String>, host: &str, domain: &str) -> Result<String, Setback> {
+    let is_host = |name: &str| name.contains(char::is_alphabetic) && name.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
+    let is_address = |text: &str| text.strip_prefix("IPv6:").map_or(text.parse::<Ipv4Addr>().is_ok(), |it| it.parse::<Ipv6Addr>().is_ok());
+    let is_name = |name: &str| is_host(name) || name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).is_some_and(is_address);
+    let is_private = [".local", ".localdomain", ".internal", ".lan"].iter().any(|ending| host.ends_with(ending));
+    let is_qualified = is_host(host) && host.contains('.') && !is_private;
+    match given {
+        Some(name) if !is_name(&name) => Err(Setback::wrong("`ehlo` in the `url` must be a host name, or an address in brackets")),
+        given => Ok(given.unwrap_or_else(|| if is_qualified { host } else { domain }.to_owned())),
+    }
+}
+
 impl Session {
-    /// Connects, starts TLS and logs in. `domain` is the name of this side.
+    /// Connects, starts TLS and logs in. `domain` names this side if nothing better does.
     pub(super) async fn open(dialer: &Dialer, url: &str, domain: &str) -> Result<Session, Setback> {
         let invalid = |error| Setback::wrong(format!("the `url` is not valid: {error}"));
         let url = Url::parse(url).map_err(invalid)?;
@@ -50,7 +64,9 @@ impl Session {
             "smtp" => (false, SUBMISSION_PORT),
             _ => return Err(Setback::wrong("the `url` must start with smtps:// or smtp://")),
         };
-        let (is_plain, has_login) = (!is_secure && url.query() == Some("tls=none"), !url.username().is_empty());
+        let parameter = |wanted: &str| url.query_pairs().find(|(name, _)| name == wanted).map(|(_, value)| value.into_owned());
+        let (is_plain, has_login) = (!is_secure && parameter("tls").is_some_and(|tls| tls == "none"), !url.username().is_empty());
+        let domain = &greeting_name(parameter("ehlo"), &rustix::system::uname().nodename().to_string_lossy(), domain)?;
         if is_plain && has_login {
             return Err(Setback::wrong("a password needs TLS. Remove `?tls=none` from the `url`"));
         }
@@ -225,5 +241,14 @@ mod tests {
     async fn a_reply_that_never_ends_is_cut_off() {
         let mut session = Session::over(Box::new(tokio::io::join(tokio::io::repeat(b'2'), tokio::io::sink())));
         assert_eq!(session.ask("NOOP").await.err().unwrap().why, "the mail server has sent more than 65536 bytes");
+    }
+
+    #[test]
+    fn the_greeting_has_the_given_name_or_that_of_the_host() {
+        let name = |given: Option<&str>, host| greeting_name(given.map(Into::into), host, "example.org").ok();
+        assert_eq!(name(None, "cron-1.example.net").unwrap(), "cron-1.example.net");
+        assert_eq!(name(None, "3f2a9c").unwrap(), "example.org");
+        assert_eq!(name(Some("[192.0.2.1]"), "cron-1.example.net").unwrap(), "[192.0.2.1]");
+        assert_eq!(name(Some("a\r\nQUIT"), "a.b"), None);
     }
 }
