@@ -101,7 +101,7 @@ impl Written {
             _ if run.output_missing.is_some() => {}
             Some(left) => self.room = left,
             None => {
-                inner.volatile.database.lacks_room(bytes);
+                inner.volatile.database.drops_output(bytes, Instant::now());
                 run.output_missing = Some("the disk of the database was nearly full".into());
             }
         }

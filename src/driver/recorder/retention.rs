@@ -126,7 +126,7 @@ impl Cutter<'_> {
         }
         match inner.store.room_for_output().await? {
             ..ROOM_BYTES_MIN => inner.volatile.database.lacks_room(ROOM_BYTES_MIN),
-            room => inner.volatile.database.has_room(room),
+            room => inner.volatile.database.has_room(room, Instant::now()),
         }
         Ok(())
     }

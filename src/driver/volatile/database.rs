@@ -1,11 +1,17 @@
 //! The state of the database as this controller knows it: whether it works, and which ledger has claimed it.
 
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{Recorded, StoreError};
+
+/// After output was dropped, the trouble stays this long. A checkpoint frees the room of the write-ahead log, but only for a few runs.
+const DROPPED_FOR: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
 pub struct Database {
@@ -24,6 +30,7 @@ pub struct State {
     history: History,
     /// While output is dropped: the room that the disk needs to store it again.
     pub needs_room: Option<u64>,
+    output_dropped_at: Option<Instant>,
     pub settings: SettingsSeen,
 }
 
@@ -144,9 +151,16 @@ impl Database {
         *needed = Some(bytes).max(*needed);
     }
 
+    pub(crate) fn drops_output(&self, bytes: u64, now: Instant) {
+        self.lock().output_dropped_at = Some(now);
+        self.lacks_room(bytes);
+    }
+
     /// The room changes with each write, so the trouble ends only when the largest dropped output would fit twice.
-    pub(crate) fn has_room(&self, bytes: u64) {
-        if self.lock().needs_room.take_if(|needed| bytes / 2 >= *needed).is_some() {
+    pub(crate) fn has_room(&self, bytes: u64, now: Instant) {
+        let mut state = self.lock();
+        let is_calm = state.output_dropped_at.is_none_or(|at| now >= at + DROPPED_FOR);
+        if state.needs_room.take_if(|needed| is_calm && bytes / 2 >= *needed).is_some() {
             log::info!("the disk of the database has room for output again");
         }
     }
@@ -155,6 +169,17 @@ impl Database {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn room_right_after_a_dropped_output_does_not_end_the_trouble() {
+        let (database, began) = (Database::default(), Instant::now());
+        database.drops_output(100, began);
+        let is_over = |(room, after)| {
+            database.has_room(room, began + after);
+            database.lock().needs_room.is_none()
+        };
+        assert_eq!([(5_000, Duration::from_secs(1)), (150, DROPPED_FOR), (200, DROPPED_FOR)].map(is_over), [false, false, true]);
+    }
 
     #[test]
     fn other_calls_do_not_hide_that_the_history_is_never_written() {
