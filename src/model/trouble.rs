@@ -66,6 +66,7 @@ pub enum Finding {
     DiskLow,
     CertificateEnds { whose: String, at: UnixMs },
     SecretReadable { path: String },
+    DatabaseInPlainText { why: String },
 }
 
 /// Creates a trouble. Makes a sentence of its summary.

@@ -18,6 +18,7 @@ use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::privacy;
 use chrono_flow_platform::tls::certificate::{Shown, authority_ends_at};
 use chrono_flow_rpc::auth::credentials::Credentials;
+use chrono_flow_store::postgres::PostgresStore;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Each such look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.
@@ -31,6 +32,7 @@ pub struct SelfCheck {
     /// The credentials for other nodes. None if there are no other nodes.
     pub credentials: Option<Arc<Credentials>>,
     pub files: NodeFiles,
+    pub database: Option<Arc<PostgresStore>>,
 }
 
 /// What the flags of a node name.
@@ -60,7 +62,7 @@ impl SelfCheck {
         let files = NodeFiles { is_worker: true, ..NodeFiles::new(&config.rpc, &config.cluster_secret, &[]) };
         // An invited worker renews its certificate by itself.
         let credentials = config.rpc.files.is_some().then_some(credentials);
-        SelfCheck { data_dir: config.data_dir.clone(), is_open: false, api: None, credentials, files }
+        SelfCheck { data_dir: config.data_dir.clone(), is_open: false, api: None, credentials, files, database: None }
     }
 
     /// Updates the engine regularly.
@@ -106,6 +108,7 @@ impl SelfCheck {
             certificates: api.into_iter().chain(node).chain(authority).collect(),
             disk: Room::of(&self.data_dir).map(|room| (if room.takes_files { room.free } else { 0 }, room.total)),
             readable_secrets: readable.map(|path| path.display().to_string()).collect(),
+            plain_database: self.database.as_ref().and_then(|store| store.fallback()),
             ..Default::default()
         }
     }

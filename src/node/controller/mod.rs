@@ -77,7 +77,11 @@ pub fn run(config: ControllerConfig) -> Result<()> {
 pub fn migrate(database: &PostgresConfig) -> Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start the runtime")?;
     runtime.block_on(async {
-        let is_converted = upgrade::convert(&upgrade::Postgres(Arc::new(PostgresStore::open(database)?))).await?;
+        let opened = Arc::new(PostgresStore::open(database)?);
+        let is_converted = upgrade::convert(&upgrade::Postgres(opened.clone())).await?;
+        if let Some(why) = opened.fallback() {
+            eprintln!("warning: the connection to the database has fallen back to plain text: {}", chrono_flow_model::text::visible(&why));
+        }
         let migrated = store::postgres::migrate(database).await?;
         Ok(if is_converted { format!("converted the database of release 1\n{migrated}") } else { migrated })
     })
@@ -119,7 +123,9 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let certificate = api_certificate(&config.http, secret.as_deref(), host)?;
     let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret.clone(), Name::Controller(config.node_id))?;
     let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
+    let store = Arc::new(PostgresStore::open(&config.database).context("can't use the database")?);
     let premises = Arc::new(SelfCheck {
+        database: Some(store.clone()),
         data_dir: config.data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),
@@ -132,7 +138,6 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     });
     let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
     let listener = Listener::bind(&config.rpc_listen, credentials.clone()).await?;
-    let store = Arc::new(PostgresStore::open(&config.database).context("can't use the database")?);
     greet(&config, &server, &listener)?;
 
     let cluster = watch::Sender::new(None);

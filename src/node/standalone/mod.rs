@@ -74,6 +74,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let certificate = api_certificate(&config.http, None, "")?;
     let other_secrets = [&config.http.tls.key_file, &config.http.settings.oidc.client_secret_file];
     let premises = Arc::new(SelfCheck {
+        database: None,
         data_dir: data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),

@@ -122,6 +122,12 @@ impl PostgresStore {
         self.connector.place()
     }
 
+    /// The reason why connections are in plain text, although the server offers TLS.
+    #[doc(hidden)]
+    pub fn fallback(&self) -> Option<String> {
+        self.connector.fallback()
+    }
+
     /// Begins a transaction that does not check or update the schema first.
     #[doc(hidden)]
     pub async fn change_schema(&self) -> Result<schema::SchemaChange> {

@@ -58,6 +58,8 @@ struct Bench {
     admin: Client,
     folder: TempDir,
     logins: u32,
+    /// That of our last login.
+    fallback: Option<String>,
 }
 
 impl Bench {
@@ -77,7 +79,7 @@ impl Bench {
         for user in ["certified", "secure", "clear", "anybody"] {
             admin.batch_execute(&format!("CREATE USER {user} SUPERUSER")).await.unwrap();
         }
-        Bench { server, admin, folder, logins: 0 }
+        Bench { server, admin, folder, logins: 0, fallback: None }
     }
 
     /// Lets the running server use this certificate.
@@ -104,7 +106,9 @@ impl Bench {
         let store = store.map_err(|error| error.to_string())?;
         store.cluster().await.map_err(|error| error.to_string())?;
         let is_secure = "SELECT bool_or(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = $1";
-        Ok(self.admin.query_one(is_secure, &[&self.logins.to_string()]).await.unwrap().get(0))
+        let is_secure = self.admin.query_one(is_secure, &[&self.logins.to_string()]).await.unwrap().get(0);
+        self.fallback = store.fallback();
+        Ok(is_secure)
     }
 
     fn psql(&mut self, parameters: &str) -> Result<bool, String> {
@@ -136,8 +140,10 @@ async fn certificates_of_servers_count_as_in_psql() {
     let mut bench = Bench::start().await;
     let modes = ["", "sslmode=disable", "sslmode=allow", "sslmode=require sslrootcert=~/trusted", "sslmode=prefer sslrootcert=~/other"];
     bench.compare("no TLS", &modes, "ppp-p").await;
+    assert_eq!(bench.fallback, None, "a server without TLS is no fallback");
     bench.show("named").await;
     bench.compare("TLS", &modes, "TppTp").await;
+    assert!(bench.fallback.as_ref().is_some_and(|why| why.contains("unknown authority")), "{:?}", bench.fallback);
     let checks =
         ["", "sslmode=verify-ca sslrootcert=~/trusted", "sslmode=verify-full sslrootcert=~/trusted", "sslmode=require sslrootcert=~/other"];
     for (certificate, expected) in [

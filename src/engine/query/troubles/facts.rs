@@ -44,6 +44,8 @@ pub struct HostFacts {
     pub disk: Option<(u64, u64)>,
     /// The files with secrets that all users of the machine can read.
     pub readable_secrets: Vec<String>,
+    /// The reason why connections to the database have fallen back to plain text.
+    pub plain_database: Option<String>,
 }
 
 /// The facts that a controller knows.

@@ -19,6 +19,7 @@ impl HostFacts {
         let is_low = |(free, all): &(u64, u64)| *free < DISK_FREE_BYTES && *free < all / 100 * DISK_FREE_PERCENT;
         found.extend(self.disk.filter(is_low).map(|_| Finding::DiskLow));
         found.extend(self.readable_secrets.iter().map(|path| Finding::SecretReadable { path: path.clone() }));
+        found.extend(self.plain_database.clone().map(|why| Finding::DatabaseInPlainText { why }));
         found
     }
 }
@@ -84,6 +85,11 @@ fn of_finding(finding: &Finding, now: UnixMs) -> Trouble {
                 .advise(
                     "Put a new certificate into the same files. A node loads its own within seconds, and authorities at its next start.",
                 )
+        }
+        Finding::DatabaseInPlainText { why } => {
+            trouble("database_not_encrypted", &format!("the connection to the database has fallen back to plain text: {why}"))
+                .means("Whoever is on the way can read jobs, their variables and their output.")
+                .advise("Mend the cause, add sslmode=verify-full to the URL, and restart. In a trusted network, use sslmode=disable.")
         }
         Finding::SecretReadable { path } => trouble("secret_readable", &format!("all users of the machine can read the secret in {path}"))
             .about(path)

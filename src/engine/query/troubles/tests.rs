@@ -49,12 +49,13 @@ fn a_healthy_cluster_has_no_troubles() {
 #[test]
 fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
     type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-    let cases: [Case; 38] = [
+    let cases: [Case; 39] = [
         ("too_few_voters", None, |facts| _ = facts.voters.pop()),
         ("too_few_voters", None, |facts| facts.learners.push((4, "c-4:12000".into()))),
         ("worker_away", None, |facts| facts.never_returned.push(WorkerId("w-2".into()))),
         ("worker_disk_filling", None, |facts| facts.of_workers.push((WorkerId("w-1".into()), Finding::DiskLow))),
         ("disk_filling", None, |facts| facts.of_controllers.push((3, Finding::DiskLow))),
+        ("database_not_encrypted", None, |facts| facts.premises.plain_database = Some("the TLS handshake has failed".into())),
         ("secret_readable", None, |facts| facts.premises.readable_secrets.push("/etc/secret".into())),
         ("output_dropped", None, |facts| facts.drops_output = true),
         ("on_hold", None, |facts| (facts.on_hold_since, facts.workers, facts.is_standalone) = (Some(NOW), Vec::new(), true)),

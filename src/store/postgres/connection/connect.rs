@@ -53,11 +53,13 @@ impl Connect for Logins {
     fn connect(&self, _: &Config) -> BoxFuture<'_, std::result::Result<(Client, JoinHandle<()>), tokio_postgres::Error>> {
         Box::pin(async {
             let connector = self.0.clone();
-            off_requests(async move { connector.open().await }).await.map(|Connection { client, task }| (client, task)).map_err(|failure| {
-                LOGIN_FAILURE.with(|slot| slot.set(Some(failure)));
-                // Only tokio-postgres can make its errors.
-                "port=none".parse::<Config>().expect_err("a port is a number")
-            })
+            off_requests(async move { connector.open().await }).await.map(|Connection { client, task, .. }| (client, task)).map_err(
+                |failure| {
+                    LOGIN_FAILURE.with(|slot| slot.set(Some(failure)));
+                    // Only tokio-postgres can make its errors.
+                    "port=none".parse::<Config>().expect_err("a port is a number")
+                },
+            )
         })
     }
 }

@@ -31,6 +31,9 @@ struct Chosen {
     /// The index of its host, and its address.
     server: Option<(usize, Address)>,
     connections: Vec<AbortHandle>,
+    /// The connections that have fallen back to plain text, and the reason for the newest one.
+    plain: Vec<AbortHandle>,
+    fallback: Option<String>,
 }
 
 impl Connector {
@@ -108,7 +111,21 @@ impl Connector {
         chosen.server = Some((host, address));
         chosen.connections.retain(|task| !task.is_finished());
         chosen.connections.push(connection.task.abort_handle());
+        chosen.plain.retain(|task| !task.is_finished());
+        if let Some(why) = &connection.fallback {
+            if chosen.fallback.replace(why.clone()).is_none() {
+                log::warn!("the connection to the database is in plain text, although its server offers TLS: {why}");
+            }
+            chosen.plain.push(connection.task.abort_handle());
+        } else if chosen.plain.is_empty() {
+            chosen.fallback = None;
+        }
         connection
+    }
+
+    /// The reason why TLS has failed, as long as connections are in plain text for it.
+    pub fn fallback(&self) -> Option<String> {
+        self.chosen().fallback.clone()
     }
 
     fn chosen(&self) -> MutexGuard<'_, Chosen> {

@@ -42,6 +42,8 @@ pub struct Connection {
     pub(super) client: Client,
     /// Aborting it closes the connection at once.
     pub(super) task: JoinHandle<()>,
+    /// It is in plain text, although the server offers TLS. This is the reason.
+    pub(super) fallback: Option<String>,
 }
 
 impl Connection {
@@ -88,15 +90,16 @@ impl Login<'_> {
     /// Ends within the timeout of the target. The error says what to do.
     pub(super) async fn run(&self, wanted: Wanted) -> Result<Connection, String> {
         let work = async {
-            let (client, task) = self.begin().await?;
+            let mut fallback = None;
+            let (client, task) = self.begin(&mut fallback).await?;
             check_kind(&client, wanted).await?;
-            Ok(Connection { client, task: task.detach() })
+            Ok(Connection { client, task: task.detach(), fallback })
         };
         let late = |_| Err(format!("no response within {} s (connect_timeout)", self.target.login_max.as_secs()));
         timeout(self.target.login_max, work).await.unwrap_or_else(late)
     }
 
-    async fn begin(&self) -> Result<Begun, String> {
+    async fn begin(&self, fallback: &mut Option<String>) -> Result<Begun, String> {
         let config = self.config()?;
         let address = match self.address {
             Address::Tcp(address) => *address,
@@ -113,6 +116,9 @@ impl Login<'_> {
             Err(miss @ (Miss::Refused(_) | Miss::Advised(_))) if matches!(encryption, Encryption::First | Encryption::Second) => miss,
             Err(miss) => return Err(miss.into_text()),
         };
+        if let (Miss::Refused(why) | Miss::Advised(why), true) = (&first, is_secure) {
+            *fallback = Some(why.clone());
+        }
         let other = if is_secure { "Without TLS" } else { "With TLS" };
         self.attempt(&config, address, !is_secure).await.map_err(|second| match (first, second.into_text()) {
             (Miss::Refused(first), second) if first != second => format!("{first}. {other}: {second}"),
@@ -207,6 +213,11 @@ impl Login<'_> {
             }
             None if said.contains("password missing") && self.target.passfile.is_some() => "No line in `passfile` matches".into(),
             None if said.contains("password missing") => "Set --database-password-file or CHRONO_FLOW_DATABASE_PASSWORD".into(),
+            None if said.contains("channel binding") => {
+                "That needs TLS, and a certificate of the server that is not signed with RSA-PSS or with ECDSA and SHA-512. Renew it, or use \
+                 channel_binding=prefer with sslmode=verify-full"
+                    .into()
+            }
             None if io.is_some() && self.target.tls.is_direct => "sslnegotiation=direct needs PostgreSQL 17 or later, with ssl=on".into(),
             _ => return Miss::Refused(said),
         };
