@@ -1,9 +1,11 @@
 //! The formats that the server and its clients share.
 //!
 //! - `views`: the JSON bodies of the API. `documents`: plans, exports and imports of jobs and settings. `backup`: the file of a backup.
+//! - `warnings`: finds likely mistakes in jobs and settings.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 pub mod backup;
 pub mod documents;
 pub mod views;
+pub mod warnings;

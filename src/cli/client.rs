@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 
 use chrono_flow_client::cli::JOB_HELP;
 pub use chrono_flow_client::cli::{
-    AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, ClientOptions,
+    AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, Check, ClientOptions,
     ClusterCommand, FlowCommand, FolderCommand, Format, ImportCommand, ImportFrom, JobBackfill, JobCommand, JobFields, JobHistory, JobList,
     JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, ServiceCommand, Shell, StreamName,
     TOKEN_VARIABLE, TargetCommand, TokenCommand, WorkerCommand,
@@ -37,6 +37,10 @@ pub enum ClientCommand {
     Job(JobCommand),
     /// Create and update jobs, folder settings and so on from files. Shows the changes first, and asks.
     Apply(Apply),
+    /// Find errors and likely mistakes in the files of `apply`. Needs no server. Exit code 1 for errors.
+    Check(Check),
+    /// Print the JSON Schema of the files of `apply`, for editors. Needs no server.
+    Schema,
     /// Print all jobs and settings as documents for `apply`.
     Export {
         /// Export only this folder and its subfolders.

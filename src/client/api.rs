@@ -97,6 +97,12 @@ pub struct ApiResponse {
 }
 
 impl ApiResponse {
+    /// Prints the warnings in the response to a change.
+    pub fn warned(self) -> ApiResponse {
+        crate::screen::warn(&self.read::<chrono_flow_api::views::warnings::Warnings>().unwrap_or_default().texts);
+        self
+    }
+
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use chrono_flow_api::documents::fields::carriage_return;
 use chrono_flow_model::JobSpec;
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::input::encoding::{self, Text};
@@ -21,14 +20,24 @@ const EDITED: &str = "the edited text";
 
 /// Sets a field (such as `retry` or `env.TOKEN`) to null. In a merge patch, this restores the default.
 pub fn unset(fields: &mut Map<String, Value>, path: &str) -> Result<(), Failure> {
-    match path.split_once('.') {
-        None => drop(fields.insert(path.to_owned(), Value::Null)),
-        Some((field, name)) => match fields.entry(field).or_insert_with(|| Value::Object(Map::new())) {
-            Value::Object(inner) => drop(inner.insert(name.to_owned(), Value::Null)),
-            _ => return Err(Failure::Usage(format!("--unset {path}: `{field}` has no inner fields"))),
-        },
+    let (parents, name) = split_path(path);
+    let mut object = fields;
+    for parent in parents {
+        let inner = object.entry(parent).or_insert_with(|| Value::Object(Map::new())).as_object_mut();
+        object = inner.ok_or_else(|| Failure::Usage(format!("--unset {path}: `{parent}` has no inner fields")))?;
     }
+    object.insert(name.to_owned(), Value::Null);
     Ok(())
+}
+
+/// The objects around a field, and its name. The name of a label, a variable or a header can have dots.
+pub fn split_path(path: &str) -> (Vec<&str>, &str) {
+    let (mut parents, mut rest, mut schema) = (Vec::new(), path, JobSpec::schema());
+    while let Some((parent, inner)) = rest.split_once('.').filter(|_| schema["properties"].is_object()) {
+        parents.push(parent);
+        (rest, schema) = (inner, &schema["properties"][parent]);
+    }
+    (parents, rest)
 }
 
 /// Applies `change` to `fields`: merges objects, and replaces all other values.
@@ -83,9 +92,7 @@ fn only(file: &str, text: &Text) -> Result<Warned, String> {
     let [document] = <[Document; 1]>::try_from(documents.read).map_err(|all| {
         format!("{file}: it has {} documents, but this command takes one. For several, use `chrono-flow apply -f`", all.len())
     })?;
-    let mut warnings = documents.warnings;
-    warnings.extend(carriage_return(&document.fields).map(|(path, why)| (document.place_of(path), why)));
-    Ok((document.fields, warnings))
+    Ok((document.fields, documents.warnings))
 }
 
 fn warn(warnings: &[(Place, String)]) {

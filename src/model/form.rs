@@ -32,7 +32,7 @@ const FORMATS: &[Format] = &[
     }),
     ("date-time", "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z", |text| text.parse::<UnixMs>().is_ok()),
     ("absolute-path", "an absolute path", |text| text.starts_with('/')),
-    ("http-url", "a URL that starts with http:// or https://", is_http_url),
+    ("http-url", "a URL that starts with http:// or https://, with %20 for a blank", is_http_url),
     ("private-url", "a URL that starts with https://", is_private_url),
     ("host-port", "host:port, such as controller-4:12000 or [::1]:12000", is_host_and_port),
     ("label-name", "names without `=` and control characters", |text| !text.contains('=') && has_no_control(text)),

@@ -10,7 +10,7 @@ use crate::testing;
 /// `Command::ForgiveClock`, the parameters of ended runs, the folders of targets, secrets in HTTP requests, the messages for monitors
 /// and about hung runs, `Command::ImportSettings`, `Command::Resume`, and the labels that admins give to workers. Level 5 added flows.
 /// Level 6 added calendars, several expressions in a schedule, skips, backfills and the last success. Level 7 added the health of jobs,
-/// repairs, reminders, `needs` without `within_s`, the stay of workers, and grouped messages about the cluster.
+/// repairs, reminders, `needs` without `within_s`, `ignore_warnings`, the stay of workers, and grouped messages about the cluster.
 const LEVEL_MAX: u32 = 7;
 
 /// The level of flows, fan-outs and locks, for controllers and workers.

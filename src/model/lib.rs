@@ -53,6 +53,7 @@ pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy};
 pub use jobs::revision::{Job, JobRecord};
 pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost, Overlap, RequestPart, Retry};
 pub use jobs::spec_text::SpecText;
+pub use jobs::warning::{Code, Warning};
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
 pub use occurrences::health::{JobHealth, Times, Undone};

@@ -28,6 +28,8 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
     match command {
         ClientCommand::Job(command) => commands::jobs::run(&api()?, screen, command),
         ClientCommand::Apply(command) => apply::apply(&api()?, screen, &command),
+        ClientCommand::Check(command) => apply::check(screen, &command),
+        ClientCommand::Schema => apply::schema(screen),
         ClientCommand::Export { folder } => apply::export(&api()?, screen, folder.as_deref()),
         ClientCommand::Why { job, time } => commands::jobs::why(&api()?, screen, &job, time.as_deref()),
         ClientCommand::Folder(command) => commands::folders::run(&api()?, screen, command),

@@ -41,6 +41,10 @@ pub fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
+    if let Err(why) = chrono_flow_platform::os::compat::check() {
+        eprintln!("error: {}", visible(&why));
+        return ExitCode::from(2);
+    }
     // Must come before the flags and environment variables of a server are checked.
     if cli::client::is_asked_for(std::env::args_os().skip(1)) {
         return match cli::client::ClientCli::try_parse() {

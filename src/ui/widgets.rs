@@ -4,7 +4,7 @@ use linkify::{LinkFinder, LinkKind};
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use chrono_flow_model::schedule::foreign_warning;
+use chrono_flow_model::Warning;
 use chrono_flow_model::{Cause, Fates, Run, RunState, Trouble, Verdict};
 
 use super::time::Clock;
@@ -117,11 +117,11 @@ pub fn trouble(trouble: &Trouble, clock: &Clock) -> Markup {
     }
 }
 
-/// The warning about a schedule that means something else in AWS or Quartz.
-pub fn schedule_warning(expression: Option<&str>) -> Markup {
+/// Likely mistakes, in the words of the API.
+pub fn warnings(all: &[Warning]) -> Markup {
     html! {
-        @if let Some(warning) = expression.and_then(foreign_warning) {
-            div.notice.skipped data-warning { (icon("skipped")) p { (prose(&warning)) "." } }
+        @for Warning { code, text, remedy, .. } in all {
+            div.notice.skipped data-warning=(code) { (icon("warning")) p { (prose(text)) " " (prose(remedy)) " " span.muted { "[" (code) "]" } } }
         }
     }
 }

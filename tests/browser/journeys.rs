@@ -42,6 +42,28 @@ fn the_first_job_is_created_on_the_empty_page_and_errors_are_shown_at_their_fiel
 
 #[test]
 #[ignore = "needs Chromium"]
+fn the_shell_follows_the_first_line_of_the_script() {
+    let place = Place::new();
+    let server = place.start();
+    let browser = Browser::open(server.address());
+    let shell_is = |shell: &str| browser.until(&format!("document.querySelector('[name=shell]').value === '{shell}'"));
+    browser.go("/ui/new");
+    browser.fill(".edit [name=name]", "strict");
+    browser.fill("[name=schedule]", "@yearly");
+    browser.fill("[name=command]", "#!/bin/bash\nfalse | cat");
+    shell_is("/bin/bash");
+    browser.sees("pipe_hides_failure");
+    browser.fill("[name=command]", "#!/bin/bash -e\nfalse\ntrue");
+    shell_is("/bin/bash -e");
+    browser.press("Save");
+    browser.until("location.pathname === '/ui/jobs/1'");
+    let api = server.api();
+    let run = api.run_now(&api.get("/jobs/1").expect(200), None);
+    assert_eq!(api.wait_ended(run["id"].as_str().unwrap()).state, "failed");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn a_failing_job_is_found_understood_fixed_and_seen_to_recover() {
     let place = Place::new();
     let server = place.start();

@@ -67,7 +67,7 @@ fn prune_deletes_nothing_after_a_failed_import_or_a_cut() {
         assert!(left.code == 1 && left.err.contains("the import that wrote this has failed"), "{}", left.err);
         assert!(left.out.ends_with("1 created, 1 failed\n"), "{}", left.out);
         let empty = import("# nothing\n");
-        assert_eq!((empty.code, prune(&empty.out).code), (1, 1), "{}", empty.err);
+        assert_eq!((empty.code, prune(&empty.out).code), (0, 1), "{}", empty.err);
     }
     let export = shell.ok(&["export"]);
     let left = prune(&export[..export.find("name: yaml").unwrap()]);
@@ -157,7 +157,9 @@ fn doubtful_commands_get_warnings_and_outputs_have_escapes() {
     {
         for command in [&["apply", "--dry-run"][..], &["job", "create"]] {
             let left = shell.run_with_input(&[command, &["-f", "-"]].concat(), text);
-            assert!(left.code == 0 && left.err.contains("warning: standard input:2: ") && left.err.contains(said), "{}", left.err);
+            assert!(left.code == 0 && left.err.contains(said), "{}", left.err);
+            // The server finds the carriage return, and knows no lines.
+            assert!(left.err.contains("warning: standard input:2: ") || (command[0], said) == ("job", "`\\r`"), "{}", left.err);
         }
     }
     for format in ["yaml", "json"] {

@@ -53,7 +53,7 @@ fn every_way_to_write_a_job_takes_secrets_in_a_request() {
         "A=Bearer {secret: b}",
     ];
     let said = shell.run(&near).err;
-    assert!(said.contains("the header `A` is sent as text") && said.contains("--http-body-secret"), "{said}");
+    assert!(said.contains("The header `A` is sent as text") && said.contains("--http-body-secret"), "{said}");
 
     let unquoted = shell.run_with_input(&["apply", "-f", "-"], "{name: b, http: {url: 'http://a', method: POST, body: {day: 1}}}");
     assert!(unquoted.err.contains("`http.body`: found an object; allowed: text"), "{}", unquoted.err);

@@ -170,12 +170,13 @@ fn an_imported_line_starts_in_the_home_folder_of_the_user_who_runs_it() {
 }
 
 #[test]
-fn empty_input_is_an_error() {
+fn empty_input_is_an_error_except_for_a_crontab() {
     let (shell, place) = (Shell::at("http://127.0.0.1:1"), Place::new());
     fs::create_dir(place.path("empty")).unwrap();
     for source in ["crontab", "systemd", "kubernetes", "dkron", "cronicle"] {
-        assert!(shell.fails(1, &["import", source]).contains("standard input: it is empty"), "{source}");
-        assert_eq!(shell.run_with_input(&["import", source], "# nothing\n").code, 1, "{source}");
+        let left = shell.run(&["import", source]);
+        assert!(left.code == i32::from(source != "crontab") && left.err.contains("standard input: it is empty"), "{source}");
+        assert_eq!(shell.run_with_input(&["import", source], "# nothing\n").code, i32::from(source != "crontab"), "{source}");
         assert!(shell.fails(1, &["import", source, &place.path("empty").display().to_string()]).contains("no file to import"), "{source}");
     }
 }

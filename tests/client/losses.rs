@@ -110,6 +110,6 @@ fn a_rename_by_pruning_warns_that_the_last_success_is_reset() {
     let teams = Teams::start();
     let shell = teams.admin().shell;
     apply(&shell, "{name: old, command: sync}");
-    has(&apply(&shell, "{name: new, command: sync}"), &["`new` seems to replace `old`", "its last success is reset"]);
+    has(&apply(&shell, "{name: new, command: sync}"), &["`new`: It seems to replace `old`", "its last success is reset"]);
     assert!(!apply(&shell, "{name: other, command: report}").contains("warning"));
 }

@@ -107,7 +107,7 @@ fn a_crontab_that_would_replace_or_resume_a_job_gets_a_warning() {
     let admin = teams.admin();
     let paste = |text: &str| Page::paste(&admin, "crontab", text);
     paste("0 8 1 1 * echo one").set("paused", "yes").press("plan").press("apply").says(&["1 created"]);
-    paste("0 8 1 1 * echo one").press("plan").says(&["old/echo is paused, and this plan resumes it"]);
+    paste("0 8 1 1 * echo one").press("plan").says(&["old/echo: It is paused, and this plan resumes it"]);
     paste("0 9 1 1 * echo two").press("plan").says(&["old/echo exists and runs something else"]);
     paste("name: a\ncommand: date").press("plan").says(&["looks like YAML, not like a crontab"]);
 }

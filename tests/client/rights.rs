@@ -120,7 +120,7 @@ fn the_metrics_of_a_folder_count_nothing_of_other_folders() {
 }
 
 #[test]
-fn a_variable_is_not_both_in_env_and_a_parameter() {
+fn a_secret_is_not_both_in_env_and_a_parameter() {
     let teams = Teams::start();
     let admin = teams.admin();
     let both = json!({"name": "billing/x", "command": "true", "env": {"PW": {"secret": "db"}}, "parameters": {"PW": "d"}});
@@ -128,7 +128,7 @@ fn a_variable_is_not_both_in_env_and_a_parameter() {
     let plan = admin.shell.run_with_input(&["apply", "-f", "-", "--dry-run"], &both.to_string());
     assert!(plan.code == 1 && plan.err.contains("`PW`, which is in `env` too"), "{}", plan.err);
     let job = teams.server.api().create(json!({"name": "billing/y", "command": "true", "parameters": {"PW": null}}));
-    admin.send("PATCH", &path(&job), json!({"env": {"PW": "x"}})).expect(422);
+    admin.send("PATCH", &path(&job), json!({"env": {"PW": {"secret": "db"}}})).expect(422);
 }
 
 #[test]

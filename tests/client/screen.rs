@@ -61,7 +61,8 @@ fn documents_and_pages_have_escapes_that_read_back() {
     let command = "cd /\r\necho \u{202e}a\u{9b}\u{7f}\u{e0041}";
     let is_raw = |text: &str| text.contains(['\r', '\u{202e}', '\u{9b}', '\u{7f}', '\u{e0041}']);
     for (name, labels) in [("value", json!({"a": "b\u{202e}"})), ("key", json!({"a\u{202e}": "b"}))] {
-        let job = api.create(json!({"name": name, "command": command, "labels": labels, "description": "two\n\u{202e}lines"}));
+        let mut job = api.create(json!({"name": name, "command": command, "labels": labels, "description": "two\n\u{202e}lines"}));
+        job.as_object_mut().unwrap().retain(|field, _| !field.starts_with("warning"));
         for format in ["json", "yaml"] {
             let (text, list) = (shell.ok(&["job", "show", name, "-o", format]), shell.ok(&["job", "list", "-o", format]));
             assert!(!is_raw(&text) && !is_raw(&list), "{text:?}");

@@ -19,17 +19,18 @@ fn cell(text: &str) -> String {
     text.replace('\n', " ").replace('|', "\\|")
 }
 
-/// Formats `31622400` as `31,622,400`.
+/// Formats `31622400` as `31,622,400`. The year of a date and the number of an RFC stay as they are.
 fn grouped(text: &str) -> String {
     let mut grouped = String::new();
-    let mut digits_left = 0;
+    let (mut digits_left, mut is_amount) = (0, false);
     for (at, c) in text.char_indices() {
         if digits_left == 0 && c.is_ascii_digit() {
             digits_left = text[at..].bytes().take_while(u8::is_ascii_digit).count();
+            is_amount = !text[..at].ends_with("RFC ") && !text[at + digits_left..].starts_with('-');
         }
         grouped.push(c);
         digits_left = digits_left.saturating_sub(1);
-        if c.is_ascii_digit() && digits_left > 0 && digits_left.is_multiple_of(3) {
+        if is_amount && digits_left > 0 && digits_left.is_multiple_of(3) {
             grouped.push(',');
         }
     }

@@ -132,6 +132,17 @@ fn a_list_with_a_rare_worker_stops_early_says_so_and_goes_on() {
 }
 
 #[test]
+fn a_team_with_many_jobs_gets_its_runs_on_the_first_page_behind_those_of_others() {
+    let server = server();
+    (0..201).for_each(|number| drop(server.create(&format!("big/{number}"), json!({}))));
+    let runs: Vec<Run> =
+        (1..=103_000).map(|number| run(number, if number <= 2 { 100 + number as i64 } else { 1 }, RunState::Succeeded)).collect();
+    server.record(&runs);
+    let first = pages(&server, "/runs", &[&viewer_of(&server, "big")]).remove(0);
+    assert_eq!(Vec::from_iter(first.as_array().unwrap().iter().map(number)), [2, 1]);
+}
+
+#[test]
 fn a_search_reads_lines_as_the_page_of_the_run_shows_them() {
     let server = server();
     let output = b"one\r\n\r\nDisk \x1b[31mfu\x1b[0mll\x1b]0;title\x07\n\xff disk FULL\ndisk full\rfine\ndisk\nfull\nlast: disk full";

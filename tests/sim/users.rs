@@ -286,7 +286,7 @@ impl Sim {
             let target = Target { url: Some("https://example.com".into()), ..Target::default() };
             let change = NotificationsChange::Target { name: "ops".into(), target: Some(target) };
             let to = engine.change_notifications(change, Asker::default()).await.is_ok().then(|| vec!["ops".into()]);
-            let folder = Folder { pause, notify: Notify { to, ..Notify::default() } };
+            let folder = Folder { pause, notify: Notify { to, ..Notify::default() }, ..Folder::default() };
             let _ = engine.set_folder(FOLDER.trim_end_matches('/').into(), folder, Asker::default()).await;
         });
     }

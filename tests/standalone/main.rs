@@ -15,6 +15,7 @@ mod damage;
 mod delivered;
 mod described;
 mod downtime;
+mod editors;
 mod explained;
 mod exporter;
 mod far_side;
@@ -56,4 +57,4 @@ mod volumes;
 mod workload;
 mod zone_data;
 
-use chrono_flow_test_support::{api, audit, backups, clock, inbox, node, port, random, server, wait, witness};
+use chrono_flow_test_support::{api, audit, backups, clock, examples, inbox, node, port, random, server, wait, witness};

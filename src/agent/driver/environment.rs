@@ -9,6 +9,7 @@ use crate::users::User;
 use chrono_flow_model::flows::member::{DATE_VARIABLE, TIME_ZONE_VARIABLE};
 use chrono_flow_model::schedule::LocalClock;
 use chrono_flow_model::{EnvValue, JobSpec, WhenClosed, WorkerId};
+use chrono_flow_platform::os::compat::{self, Old};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -55,6 +56,9 @@ impl Base {
         let mut all: Vec<(String, EnvValue)> = base.collect();
         all.extend(own.into_iter().map(|(name, value)| (name.clone(), value)));
         all.extend(launch.spec.http.iter().flat_map(|request| http_request::variables(request)));
+        if launch.spec.http.is_some() && Old::Proxy.is_on() {
+            all.push((compat::VARIABLE.to_owned(), Old::Proxy.name().into()));
+        }
         all
     }
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::{HttpRequest, Method, RequestPart};
 use chrono_flow_platform::net::{Client, Dialer, Proxies, Request, Response};
+use chrono_flow_platform::os::compat::Old;
 
 use super::redirect::Redirects;
 use super::{report, secrets};
@@ -59,13 +60,14 @@ pub fn run_process() -> ExitCode {
 
 /// Sends the request, follows its redirects, and prints the last response.
 async fn exchange(job: &HttpRequest, bytes_max: u32) -> Result<StatusCode> {
-    let (client, started) =
-        (Client::new(Dialer::new(CONNECT_MAX).advising("name its file in `SSL_CERT_FILE`, in `env` of the job")), Instant::now());
+    let proxies = if Old::Proxy.is_on() { Proxies::from_environment().for_any_scheme() } else { Proxies::from_environment() };
+    let dialer = Dialer::new(CONNECT_MAX).advising("name its file in `SSL_CERT_FILE`, in `env` of the job");
+    let (client, started) = (Client::new(dialer.with_proxies(proxies.clone())), Instant::now());
     let mut request = request(job)?;
     let secret_headers = job.secrets.keys().filter_map(|part| if let RequestPart::Header(name) = part { Some(name.clone()) } else { None });
     let redirects = Redirects::of(request.clone(), secret_headers);
-    if let Some(note) = Proxies::from_environment().note(&request.address.url) {
-        eprintln!("note: {note}");
+    if let Some(variable) = proxies.unused_for(&request.address.url) {
+        eprintln!("note: as in curl, `{variable}` has no effect. Set `{}_proxy`", request.address.url.scheme());
     }
     for _ in 0..=REDIRECTS_MAX {
         let sent = client.send(request.clone()).await;

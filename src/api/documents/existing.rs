@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::views::fields::field;
 use crate::views::targets::{CompareSecrets, SameSecrets};
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::{AccessRule, Grant};
 
 use super::kinds::{KINDS, Kind};
 pub use super::names::{There, lies_in_any_form};
@@ -25,6 +27,12 @@ pub fn names<'a>(documents: &'a [Document], kind: &Kind) -> Vec<Cow<'a, str>> {
 pub fn is_named(kind: &Kind, documents: &[Document], there: &There) -> bool {
     let mut all = documents.iter().map(|document| &document.fields).chain(there.values().filter_map(|thing| thing.as_object()));
     kind.is_shared() && all.any(|fields| named_shared(fields).iter().any(|(key, _)| *key == kind.key))
+}
+
+/// The folders in the grants of a document.
+pub fn granted_folders(document: &Document) -> impl Iterator<Item = &str> {
+    let grants = document.fields.get(field!(AccessRule, grants)).and_then(Value::as_array);
+    grants.into_iter().flatten().filter_map(|grant| Some(grant[field!(Grant, folder)].as_str()?.trim_end_matches('/')))
 }
 
 /// The kinds in the order in which to read them: jobs before what they name.

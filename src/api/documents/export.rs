@@ -83,7 +83,7 @@ impl Export {
         // Sorted by name, because ids differ between servers.
         texts.sort_unstable();
         let texts: Vec<String> = texts.into_iter().map(|(_, _, text)| text).collect();
-        let text = if is_json { format!("[{}]", texts.join(",\n")) } else { frame::around(&texts.join(SEPARATOR), false) };
+        let text = if is_json { format!("[{}]", texts.join(",\n")) } else { frame::around(&texts.join(SEPARATOR), None) };
         if !hidden.is_empty() {
             notes.push(format!("nobody can read the secrets of {}. For another server, replace `***` with them", hidden.join(", ")));
         }

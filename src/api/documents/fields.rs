@@ -2,8 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::views::fields::field;
-use chrono_flow_model::{JobSpec, Need, On};
+use chrono_flow_model::{Need, On};
 
 /// The longest message. A message can repeat a line of the input.
 pub const MESSAGE_CHARS_MAX: usize = 1_000;
@@ -11,13 +10,6 @@ pub const MESSAGE_CHARS_MAX: usize = 1_000;
 const NAMES_MAX: usize = 5;
 /// The size of a value without its text.
 pub const VALUE_BYTES: usize = 16;
-
-/// A warning with its field, if the command has a CR. That is usually a line end from Windows.
-pub fn carriage_return(fields: &Map<String, Value>) -> Option<(&'static str, String)> {
-    let path = field!(JobSpec, command);
-    let why = "`command` has a carriage return (`\\r`). The shell takes it for a part of the word before it. End lines with `\\n` alone";
-    fields.get(path)?.as_str()?.contains('\r').then(|| (path, why.to_owned()))
-}
 
 /// The size of the texts, and `VALUE_BYTES` for each value.
 pub fn size(fields: &Map<String, Value>) -> usize {

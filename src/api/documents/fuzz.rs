@@ -23,7 +23,7 @@ pub fn read_documents(bytes: &[u8], now: UnixMs) {
         if let Ok(Err(wrong)) = settled {
             assert!((1..=text.lines().count() + 1).contains(&document.place_of(&wrong.path).line));
         }
-        let again = read_back(&frame::around(&write::yaml(&document.fields), false));
+        let again = read_back(&frame::around(&write::yaml(&document.fields), None));
         assert!(again.broken.is_empty() && matches!(again.read.as_slice(), [only] if only.fields == document.fields));
     }
 }

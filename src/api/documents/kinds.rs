@@ -168,7 +168,7 @@ fn describe(document: Document) -> Kind {
             listed_as: field!(FolderInfo, path),
             list: "/folders",
             item: "/folders/",
-            given: &fields!(FolderInfo, jobs),
+            given: &fields!(FolderInfo, jobs, is_paused_by_hand),
             schema: || {
                 static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
                 &SCHEMA

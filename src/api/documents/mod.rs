@@ -7,6 +7,7 @@
 //! - `calendars` has those that the next runs in a plan go by, and reads the files of `calendar import`.
 //! - `export` writes documents for existing objects. `import` converts the schedules of other programs to documents.
 //! - `pasted` reads the text in the form of a page, and `preview` has everything that the page shows about its plan.
+//! - `review` finds the warnings of a plan, and checks files without a server.
 //! - `fuzz`: entry points for the fuzz targets.
 //!
 //! Invariants:
@@ -28,6 +29,7 @@ pub mod pasted;
 pub mod plan;
 pub mod preview;
 pub mod rehearsal;
+pub mod review;
 pub mod settings;
 pub mod ties;
 pub mod turns;

@@ -1,25 +1,24 @@
 //! Compares the documents with the server, and plans the necessary changes. Pure.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::views::fields::{field, fields};
+use crate::views::fields::field;
 use crate::views::summaries::JobSummary;
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::input::fields::{self, Relative};
 use chrono_flow_model::input::times::{self, Lasts};
 use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, Place};
-use chrono_flow_model::schedule;
 use chrono_flow_model::text::alike::composed;
-use chrono_flow_model::{Calendar, Folder, JobId, JobSpec, Marks, Revision, UnixMs, limits};
+use chrono_flow_model::{Code, Folder, JobId, JobSpec, Marks, Notify, Revision, UnixMs, Warning, form, limits};
 
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
-use super::fields::{carriage_return, cut, size};
+use super::fields::{cut, size};
 use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NOTIFY, REMINDER, World, Wrong};
 use super::names::{Names, There, lies_in_any_form, linked_jobs};
 
@@ -28,6 +27,7 @@ const NAME_CHARS_MAX: usize = 300;
 /// A document of this size can't be valid, and is refused before it is copied. Below it, the error names the field that is too large.
 const DOCUMENT_BYTES_MAX: usize = 4 * limits::BODY_BYTES_MAX;
 const PAUSE: &str = field!(Folder, pause);
+const IS_BY_HAND: &str = field!(Folder, is_paused_by_hand);
 const AT: &str = field!(JobSpec, at);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -61,6 +61,16 @@ pub struct Step {
     pub effects: Vec<String>,
 }
 
+/// A valid document.
+pub struct Accepted {
+    /// Its position among all documents.
+    pub index: usize,
+    /// The name of its object.
+    pub name: String,
+    /// The warnings about how it was read. `review` finds the others.
+    pub warnings: Vec<Warning>,
+}
+
 #[derive(Default)]
 pub struct Changes {
     pub steps: Vec<Step>,
@@ -68,8 +78,8 @@ pub struct Changes {
     pub unchanged: usize,
     /// Documents that can't be applied, with their errors.
     pub wrong: Vec<(Place, String)>,
-    /// Documents that are applied, but probably don't do what their authors want.
-    pub warnings: Vec<(Place, String)>,
+    /// The documents that are applied, or need no change.
+    pub accepted: Vec<Accepted>,
     /// Jobs with `at` in the past.
     pub over: Vec<String>,
     /// Folders that should be paused, but have an invalid document.
@@ -91,8 +101,9 @@ impl Changes {
         plan.calendars_after = plan.calendars_before.clone();
         plan.linked = documents.iter().flat_map(|document| linked_jobs(&document.fields)).map(|name| composed(&name)).collect();
         // Calendars come first, because the next runs of jobs go by them.
-        let (calendars, others): (Vec<_>, Vec<_>) = documents.iter().partition(|document| Kind::of(&document.fields).key == CALENDAR);
-        for document in calendars.into_iter().chain(others) {
+        let is_calendar = |(_, document): &(usize, &Document)| Kind::of(&document.fields).key == CALENDAR;
+        let (calendars, others): (Vec<_>, Vec<_>) = documents.iter().enumerate().partition(is_calendar);
+        for (index, document) in calendars.into_iter().chain(others) {
             if size(&document.fields) > DOCUMENT_BYTES_MAX {
                 let why = format!("the document is too large; allowed: {} bytes and {BODY_VALUES_MAX} values", limits::BODY_BYTES_MAX);
                 plan.wrong.push((document.place.clone(), why));
@@ -100,7 +111,11 @@ impl Changes {
             }
             let kind = Kind::of(&document.fields);
             match kind.name_in(&document.fields).and_then(|name| names.take(kind, &name, &document.place)) {
-                Ok((name, there)) => plan.add(document, kind, &name, &there, world),
+                Ok((name, there)) => {
+                    let (wrong, mut warnings) = (plan.wrong.len(), Vec::new());
+                    plan.add(document, kind, &name, &there, world, &mut warnings);
+                    plan.accepted.extend((plan.wrong.len() == wrong).then_some(Accepted { index, name, warnings }));
+                }
                 Err(why) => plan.wrong.push((document.place.clone(), why)),
             }
         }
@@ -111,25 +126,7 @@ impl Changes {
             left.sort_by_key(|(name, _)| *name);
             plan.steps.extend(left.into_iter().map(|(name, there)| Step::delete(kind, name, there)));
         }
-        plan.warn_of_renames();
         plan
-    }
-
-    /// A new job with the action of a pruned one is probably that job under a new name.
-    fn warn_of_renames(&mut self) {
-        let action =
-            |job: &Map<String, Value>| fields!(JobSpec, command, exec, http).iter().find_map(|name| job.get(*name)).map(Value::to_string);
-        let pruned = self.steps.iter().filter(|step| step.action == Action::Delete && step.kind.is_job());
-        let mut pruned: HashMap<String, &str> = pruned.filter_map(|step| Some((action(step.there.as_object()?)?, &*step.name))).collect();
-        for step in self.steps.iter().filter(|step| step.creates_job()) {
-            let Some(old) = action(&step.fields).and_then(|action| pruned.remove(&action)) else { continue };
-            let why = format!(
-                "job `{}` seems to replace `{old}`. As a new job, it has no history, and its last success is reset for `needs` and \
-                 CHRONO_FLOW_LAST_SUCCESS_AT. To keep them, rename the job before you apply: chrono-flow job edit JOB --name NAME",
-                step.name
-            );
-            self.warnings.extend(step.place.clone().map(|place| (place, why)));
-        }
     }
 
     /// Corrects the next runs of changed jobs by the moves and skips that the server remembers.
@@ -142,20 +139,33 @@ impl Changes {
         }
     }
 
-    fn add(&mut self, document: &Document, kind: &'static Kind, name: &str, there: &Arc<Value>, world: &World) {
+    fn add(
+        &mut self,
+        document: &Document,
+        kind: &'static Kind,
+        name: &str,
+        there: &Arc<Value>,
+        world: &World,
+        warnings: &mut Vec<Warning>,
+    ) {
         let about = |why: &str| format!("{} `{}`: {why}", kind.noun, cut(name, NAME_CHARS_MAX));
         let mut fields = kind.fields(&document.fields);
-        let read = normalize(kind, &mut fields, world).map(|warnings| {
-            self.warnings.extend(warnings.iter().map(|Wrong { path, why }| (document.place_of(path), about(why))));
-        });
+        let read = normalize(kind, &mut fields, world).map(|found| warnings.extend(found));
+        if there[IS_BY_HAND] == true && !fields.contains_key(PAUSE) {
+            fields.insert(PAUSE.to_owned(), there[PAUSE].clone());
+            let remedy = "To end the pause, use `chrono-flow folder resume`, or write `pause: null`.";
+            warnings.push(Code::PauseKept.warn("It stays paused, because somebody has paused it by hand.", remedy));
+        }
         let at = fields.get(AT).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
         if read.is_ok() && kind.is_job() && at.is_some_and(|at| at <= world.now) {
             let has_times = [AT, AFTER, field!(JobSpec, schedule)].iter().any(|name| !there[name].is_null());
             if !has_times && self.linked.contains(&composed(name)) {
                 fields.shift_remove(AT);
-                let why = "its only time has passed. Other jobs name it, so it is saved without `at`, and runs only by hand";
-                self.warnings.push((document.place_of(AT), about(why)));
+                let text = "Its only time has passed. Other jobs name it, so it is saved without `at`, and runs only by hand.";
+                warnings.push(Code::TimePassed.warn(text, "Remove `at`, or write a coming time.").at(AT));
             } else if there.is_null() {
+                let text = "It is not created, because its only time has passed.";
+                warnings.push(Code::TimePassed.warn(text, "Remove its document, or write a coming time.").at(AT));
                 return self.over.push(name.to_owned());
             }
         }
@@ -166,13 +176,8 @@ impl Changes {
                 return self.wrong.push((document.place_of(&wrong.path), about(&wrong.why)));
             }
         };
-        if let Some(job) = whole.as_object().filter(|_| kind.is_job()) {
-            self.warnings.extend(warnings(job).map(|(path, why)| (document.place_of(path), about(&why))));
-        }
         if kind.key == CALENDAR {
             self.calendars_after.add(name, &whole);
-            let warnings = Calendar::deserialize(&whole).unwrap_or_default().warnings();
-            self.warnings.extend(warnings.iter().map(|why| (document.place.clone(), about(why))));
         }
         // Completes the existing object in the same way, so that both can be compared.
         let current = there.as_object().map(|there| kind.fields(there));
@@ -232,22 +237,17 @@ impl Changes {
 }
 
 /// Converts durations, times and so on. Returns warnings about times whose meaning changes.
-fn normalize(kind: &Kind, document: &mut Map<String, Value>, world: &World) -> Result<Vec<Wrong>, Wrong> {
+fn normalize(kind: &Kind, document: &mut Map<String, Value>, world: &World) -> Result<Vec<Warning>, Wrong> {
     let now = times::present(world.now, TimeZone::get(&world.time_zone).unwrap_or(TimeZone::UTC));
     let judge = |Relative { path, at, lasts }| match lasts {
         Lasts::Never => {
             Err(Wrong { why: format!("`{path}` would be another time each time you apply it. Write a date, such as `{at}`"), path })
         }
-        _ => Ok(Wrong { why: format!("`{path}` means `{at}` now, and another time on another day. Write the date"), path }),
+        _ => {
+            Ok(Code::RelativeTime.warn(format!("`{path}` means `{at}` now, and another time on another day."), "Write the date.").at(path))
+        }
     };
     fields::normalize(kind.schema(), document, &now)?.into_iter().map(judge).collect()
-}
-
-/// The warnings about a valid job, each with its field.
-fn warnings(job: &Map<String, Value>) -> impl Iterator<Item = (&'static str, String)> {
-    let path = field!(JobSpec, schedule);
-    let foreign = job.get(path).and_then(Value::as_str).and_then(schedule::foreign_warning);
-    [carriage_return(job), foreign.map(|why| (path, why))].into_iter().flatten()
 }
 
 /// Whether these fields pause a folder that is not paused.
@@ -291,6 +291,16 @@ impl Step {
     /// The existing job, as the plan has seen it.
     pub fn known_job(&self) -> Option<(JobId, Revision)> {
         Some((JobId(self.there[field!(JobSummary, id)].as_i64()?), self.there[field!(JobSummary, revision)].as_u64()?))
+    }
+
+    /// The merge patch for a folder whose pause does not change. It keeps a pause that somebody makes after the plan, too.
+    pub fn patch_beside_pause(&self) -> Option<Value> {
+        if self.kind.key != "folder" || self.changes.iter().any(|change| change.path.starts_with(PAUSE)) {
+            return None;
+        }
+        let (schema, notify) = (form::schema_of::<Notify>(), self.fields.get(NOTIFY).unwrap_or(&Value::Null));
+        let notify: Map<String, Value> = form::properties(&schema).map(|(name, _)| (name.to_owned(), notify[name].clone())).collect();
+        Some(serde_json::json!({NOTIFY: notify}))
     }
 
     pub fn is_pruning(&self) -> bool {

@@ -11,13 +11,14 @@ use chrono_flow_model::{JobId, JobSpec, Marks};
 use super::calendars::Calendars;
 use super::changes::{Change, differences};
 use super::fields::{MESSAGE_CHARS_MAX, cut};
+use super::import::release_2;
 use super::kinds::World;
 use super::names::There;
 use super::pasted::{Pasted, Read, TEXT, YAML, hash};
 use super::plan::{Action, Changes, Step};
 use super::rehearsal::Rehearsal;
-use super::ties;
 use super::turns::{self, Obstacles};
+use super::{review, ties};
 
 /// The most errors that are shown, and the most warnings.
 const MESSAGES_MAX: usize = 1_000;
@@ -79,15 +80,14 @@ pub enum Outcome {
 
 impl Preview {
     pub fn new(read: Read, there: &There, world: &World, mut rehearsal: Rehearsal, marks_of: impl Fn(JobId) -> Option<Marks>) -> Preview {
-        let Read { pasted, documents, import, replaced } = read;
+        let Read { pasted, mut documents, import, replaced } = read;
+        let recognised = release_2::recognise(&mut documents.read, there);
         let mut plan = Changes::new(&documents.read, there, &[], world);
         plan.heed_marks(world.now, |id, _| marks_of(id));
+        let warnings = review::warnings::all(&documents, &plan, there, recognised, world.now);
         ties::arrange(&mut plan, there, true);
         let mut errors: Vec<_> = documents.broken.into_iter().chain(plan.wrong).map(|(place, why)| (place.to_string(), why)).collect();
-        let warnings = documents.warnings.into_iter().chain(plan.warnings);
-        let mut warnings: Vec<_> = warnings.map(|(place, why)| (place.to_string(), why)).collect();
-        let over = |name| (String::new(), format!("the job `{name}` is not created, because its only time has passed"));
-        warnings.extend(plan.over.iter().map(over));
+        let mut warnings: Vec<_> = warnings.iter().map(|(place, warning)| (place.to_string(), warning.to_string())).collect();
         let mut notes: HashMap<String, Vec<String>> = HashMap::new();
         if let Some(import) = import {
             warnings.extend(import.advice_on_users().map(|advice| (String::new(), advice)));
@@ -131,9 +131,6 @@ fn clash(step: &Step) -> Option<String> {
             "the job `{name}` exists and runs something else, and this plan replaces it. To keep both, change the name in the YAML, or \
              choose another folder"
         )),
-        Action::Change if step.there[field!(JobSpec, is_enabled)] == false && changes(&[field!(JobSpec, is_enabled)]) => {
-            Some(format!("the job `{name}` is paused, and this plan resumes it"))
-        }
         _ => None,
     }
 }

@@ -10,8 +10,8 @@ use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
 use chrono_flow_model::{DeliveryState, Notify, Rights, Role, SpecText, Target, TargetKind, limits};
 
-use super::kinds::{CALENDAR, LOCK};
-use super::names::There;
+use super::kinds::{AFTER, CALENDAR, LOCK, LOCKS, NEEDS};
+use super::names::{There, names};
 use super::plan::{Action, Step};
 use super::settings::RULES_MAX;
 
@@ -60,7 +60,8 @@ impl Rehearsal {
                 let folder = folders_of(name)
                     .next()
                     .map_or(format!("{} outside of all folders", step.kind.plural()), |path| format!("the folder `{path}`"));
-                self.need(|rights| rights.on_job(name), Role::Editor, &folder)
+                self.need(|rights| rights.on_job(name), Role::Editor, &folder)?;
+                self.check_ties(step)
             }
             "folder" => {
                 let has_new_rule = notify(step.fields.get("notify")) != notify(step.there.get("notify"));
@@ -69,6 +70,21 @@ impl Rehearsal {
             }
             _ => self.need(Rights::everywhere, Role::Admin, "everything"),
         }
+    }
+
+    /// A new edge, need or lock takes the role `editor` on its other end.
+    fn check_ties(&self, step: &Step) -> Result<(), String> {
+        let priority = |priority: Option<&Value>| priority.and_then(Value::as_i64).unwrap_or(0);
+        let is_raised = priority(step.fields.get("priority")) > priority(step.there.get("priority"));
+        for field in [AFTER, NEEDS, LOCKS] {
+            let kept = step.there[field].as_array().filter(|_| !(field == LOCKS && is_raised));
+            let ties = step.fields.get(field).and_then(Value::as_array).into_iter().flatten();
+            let added: Value = ties.filter(|tie| !kept.is_some_and(|kept| kept.contains(tie))).cloned().collect();
+            for name in names(Some(&added)) {
+                self.need(|rights| rights.on_job(&name), Role::Editor, &format!("`{name}` in `{field}`"))?;
+            }
+        }
+        Ok(())
     }
 
     fn need(&self, own: impl Fn(&Rights) -> Option<Role>, needed: Role, on: &str) -> Result<(), String> {

@@ -11,6 +11,7 @@ use crate::many;
 use crate::screen::note;
 use chrono_flow_api::documents::calendars::effects;
 use chrono_flow_api::documents::existing::{self, There};
+use chrono_flow_api::documents::import::release_2;
 use chrono_flow_api::documents::kinds::{CALENDAR, Kind};
 use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::documents::rehearsal::{Rehearsal, Targets};
@@ -31,13 +32,17 @@ const LOOK_UPS_MAX: usize = 200;
 /// The moves of a job are read up to this number of its runs.
 const RUNS_READ: usize = 100;
 
-/// Reads the existing objects for the documents. With pruning, reads all that it can delete. With `after` or `needs`, all jobs.
+/// Reads the existing objects for the documents. With pruning, reads all that it can delete. If they name other
+/// jobs, or may be lines of an earlier import, all jobs.
 pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<There, Failure> {
     let mut there = There::new();
-    let has_links = documents.iter().any(|document| !linked_jobs(&document.fields).is_empty());
+    let names_others =
+        |document: &Document| !linked_jobs(&document.fields).is_empty() || existing::granted_folders(document).next().is_some();
+    let has_links = documents.iter().any(names_others);
     for kind in existing::kinds() {
         let names = existing::names(documents, kind);
-        if names.is_empty() && !(is_pruning && (kind.is_job() || kind.is_shared()) || existing::is_named(kind, documents, &there)) {
+        let needs_others = is_pruning && (kind.is_job() || kind.is_shared()) || has_links && kind.is_job();
+        if names.is_empty() && !needs_others && !existing::is_named(kind, documents, &there) {
             continue;
         }
         // Only the list shows whether a name exists in another Unicode form.
@@ -50,7 +55,8 @@ pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<Th
                 Err(other) => failure = Some(other),
             });
             failure.map_or(Ok(()), Err)?;
-            if there.values().filter_map(|job| job.as_object()).all(|job| linked_jobs(job).is_empty()) {
+            let is_tied = there.values().filter_map(|job| job.as_object()).any(|job| !linked_jobs(job).is_empty());
+            if !is_tied && !documents.iter().any(|document| release_2::may_exist(document, &there)) {
                 continue;
             }
         }
@@ -73,8 +79,13 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
     }
     let query: Vec<(&str, String)> = folder.map(|folder| ("folder", folder.to_owned())).into_iter().collect();
     if !kind.is_job() {
-        let path = query.first().map_or(kind.list.to_owned(), |(name, value)| format!("{}?{name}={}", kind.list, encode(value)));
-        let things = api.get(path)?.read()?;
+        let path = format!("{}{}", kind.list, folder.map(|folder| format!("?folder={}", encode(folder))).unwrap_or_default());
+        let with_origin = format!("{path}{}pause_origin=true", if folder.is_some() { '&' } else { '?' });
+        let things = match api.get(if kind.key == "folder" { &with_origin } else { &path }) {
+            Err(older) if older.is("unknown_parameter") => api.get(path),
+            answer => answer,
+        };
+        let things = things?.read()?;
         match things {
             Value::Array(things) => things.into_iter().for_each(take),
             only => take(only),
@@ -141,17 +152,19 @@ pub fn sees_secrets(who: &WhoAmI<GrantSummary>) -> bool {
     who.grants.iter().all(|grant| matches!(grant.role, Open::Known(role) if role >= Role::Editor))
 }
 
+/// None if the caller has a role that this client does not know.
+pub fn rights(who: &WhoAmI<GrantSummary>) -> Option<Rights> {
+    let known = |grant: &GrantSummary| Some(Grant { role: grant.role.known()?, folder: grant.folder.as_deref().map(Into::into) });
+    who.grants.iter().map(known).collect::<Option<_>>().map(Rights::of)
+}
+
 /// Reads what a dry run needs to answer in place of the server.
 pub fn rehearsal(api: &Api, who: WhoAmI<GrantSummary>, steps: &[Step], there: &There) -> Result<Rehearsal, Failure> {
     let mut rehearsal = Rehearsal::new(&who.name, there);
     if steps.is_empty() {
         return Ok(rehearsal);
     }
-    let known = |GrantSummary { role, folder }| match role {
-        Open::Known(role) => Some(Grant { role, folder: folder.map(String::into_boxed_str) }),
-        Open::Unknown(_) => None,
-    };
-    rehearsal.rights = who.grants.into_iter().map(known).collect::<Option<_>>().map(Rights::of);
+    rehearsal.rights = rights(&who);
     // Such a token is for finding differences, and another one applies them.
     if rehearsal.rights.take_if(|rights| rights.somewhere() == Some(Role::Viewer)).is_some() {
         note(format_args!("warning: {} may only read, so the server would refuse these changes", who.name));

@@ -1,4 +1,4 @@
-//! Finds and reads the files of `apply`. What looks like a file with documents, but is not read, is an error, because `--prune` would
+//! Finds and reads the files of `apply`. What looks like a file with documents, but is not read, is a gap: `--prune` would
 //! delete its jobs.
 
 use std::collections::HashSet;
@@ -21,8 +21,9 @@ const MANUAL_ENDINGS: &[&str] = &["md", "markdown", "rst", "adoc", "html"];
 /// Maximum depth of nested folders.
 const DEPTH_MAX: u32 = 32;
 
-/// Reads files, all YAML and JSON files in folders, and standard input for `-`.
-pub fn read(paths: &[PathBuf]) -> Result<Documents, Failure> {
+/// Reads files, all YAML and JSON files in folders, and standard input for `-`. Gaps are errors if jobs
+/// are pruned, or if there is no document at all.
+pub fn read(paths: &[PathBuf], is_pruning: bool) -> Result<Documents, Failure> {
     let mut found = Found::default();
     for path in paths {
         if !path.is_dir() {
@@ -40,9 +41,15 @@ pub fn read(paths: &[PathBuf]) -> Result<Documents, Failure> {
     for path in found.files {
         let text = text_of(&path, room)?;
         room = room.saturating_sub(text.len());
-        documents.add(&name_of(&path), &text);
+        documents.add_or_note_gap(&name_of(&path), &text);
     }
-    documents.broken.extend(found.skipped.into_iter().map(|(path, why)| (Place::of_file(&name_of(&path)), why)));
+    for (path, why) in found.skipped {
+        let list = if has_ending(&path, ENDINGS) || path.is_dir() { &mut documents.broken } else { &mut documents.gaps };
+        list.push((Place::of_file(&name_of(&path)), why));
+    }
+    if is_pruning || documents.read.is_empty() {
+        documents.broken.append(&mut documents.gaps);
+    }
     Ok(documents)
 }
 

@@ -6,6 +6,7 @@ use crate::screen::note;
 const MESSAGES_MAX: usize = 20;
 
 /// Counts messages of one kind. The default counts errors.
+#[derive(Clone)]
 pub struct Screenful {
     plural: &'static str,
     count: usize,

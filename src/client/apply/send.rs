@@ -20,6 +20,8 @@ use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResu
 use chrono_flow_api::views::jobs::{Deleted, FolderChanged};
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary};
 use chrono_flow_api::views::targets::TargetView;
+use chrono_flow_api::views::warnings::Warnings;
+use chrono_flow_model::Code;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
@@ -102,9 +104,14 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
         Action::Delete => Ask::send("DELETE", format!("/jobs/{}", step.there[field!(JobSummary, id)]), None).header("if-match", revision),
         Action::Create if has_revision => Ask::send("PUT", path, body()).header("if-none-match", "*"),
         Action::Change if has_revision => Ask::send("PUT", path, body()).header("if-match", revision),
+        _ if let Some(patch) = step.patch_beside_pause() => Ask::send("PATCH", path, Some(patch)),
+        _ if step.kind.key == "folder" => Ask::send("PUT", path + "?from_file=true", body()),
         Action::Create | Action::Change => Ask::send("PUT", path, body()),
     };
-    let answer = api.call(&ask.idempotent())?;
+    let answer = match api.call(&ask.idempotent()) {
+        Err(older) if older.is("unknown_parameter") => api.call(&Ask::send("PUT", step.kind.path(&step.name), body()).idempotent()),
+        answer => answer,
+    }?;
     // The step is done, whatever the response contains.
     if let Ok(TargetView::<TargetSummary> { signing_key: Some(key), .. }) = answer.read() {
         // Without a terminal, the key would end up in a log.
@@ -121,6 +128,10 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
     }
     if let Ok(FolderChanged::<FolderSummary> { warnings, .. }) = answer.read() {
         warn(&warnings);
+    }
+    // The plan has shown the other warnings.
+    for warning in answer.read::<Warnings>().unwrap_or_default().details.iter().filter(|warning| warning.is(Code::MovedRunLost)) {
+        note(format_args!("warning: job `{}`: {warning}", step.name));
     }
     let pending = match step.action {
         Action::Delete => answer.read().map(|deleted: Deleted| deleted.pending_revocations),

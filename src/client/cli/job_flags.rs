@@ -9,9 +9,10 @@ use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
 use chrono_flow_model::input::numbers::Unit;
-use chrono_flow_model::input::{fields, words};
+use chrono_flow_model::input::{fields, pairs, words};
 use chrono_flow_model::text::visible;
-use chrono_flow_model::{Edge, JobSpec, Misfit, On, form};
+use chrono_flow_model::{Code, Edge, JobSpec, Misfit, On, form};
+use chrono_flow_platform::os::compat::Old;
 
 /// The fields of a job from the flags, as JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -166,7 +167,7 @@ impl FromArgMatches for JobFields {
             let texts: Vec<&String> = matches.get_many(&flag.name).into_iter().flatten().collect();
             let given = match (shape(flag.schema), texts.as_slice()) {
                 (Shape::Pairs, texts) => {
-                    let pairs: Result<Vec<_>, _> = texts.iter().map(|text| fields::pairs_of(flag.schema, text)).collect();
+                    let pairs: Result<Vec<_>, _> = texts.iter().map(|text| pairs_of(flag, text)).collect();
                     last_of_each(&flag.name, pairs.map_err(|found| refused(&flag.name, &found, "NAME=VALUE"))?.into_iter().flatten())
                 }
                 (Shape::List, texts) if TIES.iter().any(|(name, ..)| *name == flag.name) => {
@@ -204,6 +205,23 @@ impl FromArgMatches for JobFields {
         *self = JobFields::from_arg_matches(matches)?;
         Ok(())
     }
+}
+
+/// The pairs in one value of a flag. Warns if release 2 has read other labels from it.
+fn pairs_of(flag: &Flag, text: &str) -> Result<Vec<(String, Value)>, String> {
+    let is_label = flag.schema["additionalProperties"]["format"] == "label-value";
+    let old = pairs::label_of_release_2(text).filter(|_| is_label);
+    if let Some((name, value)) = old.filter(|_| Old::Labels.is_on()) {
+        return Ok(vec![(name.to_owned(), value.into())]);
+    }
+    let pairs = fields::pairs_of(flag.schema, text)?;
+    if old.is_some() {
+        let read: Vec<String> = pairs.iter().map(|(name, value)| format!("`{name}={}`", value.as_str().unwrap_or_default())).collect();
+        let text = format!("--{} `{text}` means {}. Release 2 read it as one label, with its blanks.", flag.name, read.join(" and "));
+        let remedy = format!("Repeat the flag for each label, or set {} for the old meaning.", Old::Labels.setting());
+        eprintln!("warning: {}", visible(&Code::LabelsDiffer.warn(text, remedy).to_string()));
+    }
+    Ok(pairs)
 }
 
 /// An entry of `after`, `needs` or `locks`. Names can contain `:` and `=`, so only the last one counts.

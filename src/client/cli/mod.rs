@@ -24,6 +24,7 @@ pub use rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use runs::{JobHistory, RunGrep, RunList};
 pub use service::ServiceCommand;
 
+use chrono_flow_model::Code;
 use chrono_flow_model::jobs::order::JobOrder;
 
 /// The default server.
@@ -87,6 +88,26 @@ pub struct Apply {
     /// Exit with code 2 if there were changes. With --dry-run: if there would be changes.
     #[arg(long)]
     pub detailed_exit_code: bool,
+    /// Change nothing if any document would be refused.
+    #[arg(long)]
+    pub all_or_nothing: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct Check {
+    /// A YAML or JSON file with documents, a folder with such files, or `-` for standard input. Repeatable.
+    #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+    /// Exit with code 1 for warnings, too.
+    #[arg(long)]
+    pub strict: bool,
+    /// Leave out the warnings with this code. Repeatable.
+    #[arg(long, value_name = "CODE", value_delimiter = ',', hide_possible_values = true,
+        value_parser = clap::builder::PossibleValuesParser::new(Code::all().map(Code::name)))]
+    pub ignore: Vec<String>,
+    /// The time zone of jobs that don't name one, as the server's --default-time-zone.
+    #[arg(long, value_name = "ZONE", default_value = "UTC")]
+    pub time_zone: String,
 }
 
 /// Refuses an empty name, because an unset variable in a script must not delete all jobs.
@@ -173,7 +194,7 @@ pub enum JobCommand {
         name: Option<String>,
         #[command(flatten)]
         fields: Box<JobFields>,
-        /// Reset a field to its default. `labels.NAME` and `env.NAME` remove one label or variable. Repeatable.
+        /// Reset a field to its default. `labels.NAME`, `env.NAME` and `http.headers.NAME` remove one entry. Repeatable.
         #[arg(long, value_name = "FIELD")]
         unset: Vec<String>,
         /// A YAML or JSON file with the fields to change, or `-` for standard input.

@@ -34,7 +34,7 @@ pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
             rule.extend(role.map(|role| (field!(AccessRule, grants).to_owned(), json!(tokens::granted(role, &folders)))));
             rule.insert(field!(AccessRule, name).to_owned(), json!(name));
             let answer = api.call(&Ask::send("PUT", format!("/access/{}", encode(&name)), Some(Value::Object(rule))).repeatable())?;
-            answer.show(screen, |rule: AccessRuleSummary| {
+            answer.warned().show(screen, |rule: AccessRuleSummary| {
                 screen.line(format_args!("access rule {name}: {} gets {}", about(&rule), tokens::grants(&rule.grants)))
             })
         }

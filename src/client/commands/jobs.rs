@@ -93,7 +93,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Next { job, count } => {
             let found = Found::look_up(api, &job)?;
             let answer = api.get(format!("{}/next?count={count}", found.path()))?;
-            warn(&answer.read::<Next>()?.warnings);
+            warn(&answer.read::<Next>()?.warnings.texts);
             let Listed { after, .. } = found.answer.read()?;
             if !after.is_empty() && screen.format != Format::Name {
                 return answer.show(screen, |_: Next| screen.line(format_args!("it runs {}", after_in_words(after.iter().map(edge)))));
@@ -108,16 +108,20 @@ fn check_unset(paths: &[String], job: Map<String, Value>) -> Result<(), Failure>
     // A response leaves out some fields that have their defaults.
     let job: &Value = &form::properties(JobSpec::schema()).map(|(name, _)| (name.to_owned(), Value::Null)).chain(job).collect();
     for path in paths {
-        let (parent, name) = path.split_once('.').unwrap_or(("", path));
-        let (parent, name) = if parent.is_empty() || job.get(parent).is_some() { (parent, name) } else { ("", parent) };
-        let Some(known) = (if parent.is_empty() { job } else { &job[parent] }).as_object().filter(|known| !known.contains_key(name)) else {
-            continue;
-        };
-        if JobSpec::schema()["properties"][parent]["additionalProperties"].is_object() {
-            note(format_args!("note: the job has no `{path}`"));
-        } else if JobSpec::schema()["properties"][parent]["properties"][name].is_null() {
-            let known: Vec<&str> = known.keys().map(String::as_str).collect();
-            return Err(Failure::Usage(format!("--unset: {}", form::unknown(parent, name, &known))));
+        let (parents, name) = job_fields::split_path(path);
+        let (mut object, mut schema) = (job, JobSpec::schema());
+        for (depth, name) in parents.iter().copied().chain([name]).enumerate() {
+            let Some(known) = object.as_object() else { break };
+            if schema["additionalProperties"].is_object() {
+                let is_header = schema["propertyNames"]["format"] == "header-name";
+                if !known.keys().any(|known| known == name || is_header && known.eq_ignore_ascii_case(name)) {
+                    note(format_args!("note: the job has no `{path}`"));
+                }
+            } else if schema["properties"][name].is_null() && !known.contains_key(name) {
+                let known: Vec<&str> = known.keys().map(String::as_str).collect();
+                return Err(Failure::Usage(format!("--unset: {}", form::unknown(&parents[..depth].join("."), name, &known))));
+            }
+            (object, schema) = (&object[name], &schema["properties"][name]);
         }
     }
     Ok(())
@@ -227,7 +231,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
     };
     found.answer.show(screen, |job: Map<String, Value>| {
         let next: Next = api.get(format!("{}/next?count=1", found.path()))?.read()?;
-        warn(&next.warnings);
+        warn(&next.warnings.texts);
         let changes: Vec<String> = next.clock_changes.into_iter().map(|change| change.in_words).collect();
         let exceptions = schedules::exception_lines(screen, &next.exceptions, &found.job.spec.time_zone);
         let details = job.iter().map(|(name, value)| (name.as_str(), shown(name, value)));
@@ -274,7 +278,7 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
 
 /// Prints the result of a change.
 fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
-    warn(&answer.read::<JobSummary>()?.warnings);
+    warn(&answer.read::<JobSummary>()?.warnings.texts);
     if verb != "paused" {
         warn(selects_nobody(api, answer).as_slice());
     }

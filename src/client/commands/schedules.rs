@@ -41,7 +41,7 @@ pub fn run(api: impl Fn() -> Result<Api, Failure>, screen: &Screen, command: Sch
     let job = Job { id: JobId(0), revision: 1, created_at: from, updated_at: from, effective_from, spec };
     let agenda = JobFires::of(&job).ok().map(|fires| Agenda::new(&job, fires, revision, Marks::default()));
     let next = Next::of(&job, agenda, effective_from, from, count as usize);
-    warn(&next.warnings);
+    warn(&next.warnings.texts);
     let mut fields = json!(next).as_object().cloned().unwrap_or_default();
     fields.retain(|name, _| !fields!(Next, in_words, time_zone).contains(&name.as_str()));
     match screen.is_json() {

@@ -32,7 +32,7 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
             let mut target = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
             target.extend(read(&form::schema_of::<Target>(), &fields)?);
             let ask = Ask::send("PUT", format!("/targets/{}", encode(&name)), Some(Value::Object(target))).repeatable();
-            api.call(&ask)?.show(screen, |saved: TargetView<TargetSummary>| {
+            api.call(&ask)?.warned().show(screen, |saved: TargetView<TargetSummary>| {
                 if let Some(key) = saved.signing_key {
                     // The only text on standard output, so that scripts can use it.
                     screen.line(key)?;

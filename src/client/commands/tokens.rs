@@ -27,7 +27,7 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
         TokenCommand::Create { name, role, folders, expires } => {
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
             let wish = NewToken { name: name.into(), grants: granted(role, &folders), expires_at };
-            api.call(&Ask::send("POST", "/tokens", Some(json!(wish))))?.show(screen, |token: Token| {
+            api.call(&Ask::send("POST", "/tokens", Some(json!(wish))))?.warned().show(screen, |token: Token| {
                 // The only text on standard output, so that scripts can use it.
                 screen.line(or_empty(token.token))?;
                 screen.flush()?;

@@ -38,7 +38,7 @@ pub fn run(screen: &Screen, command: ImportCommand) -> Outcome {
     let is_in_utc = importer == Importer::Kubernetes;
     let zone = &from.time_zone.clone().unwrap_or_else(|| if is_in_utc { "UTC".to_owned() } else { local_zone() });
     let (mut input, mut all) = (Input::new(), Import::default());
-    let sources = match input.sources(&from.files, &wanted, &mut all) {
+    let sources = match input.sources(&from.files, &wanted, importer, &mut all) {
         // The output must tell `apply` about this failure too.
         Err(Failure::Failed(why)) => {
             all.fail("the input", why);

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Component, Path, PathBuf};
 
 use crate::failure::Failure;
-use chrono_flow_api::documents::import::{Disk, Import, Source};
+use chrono_flow_api::documents::import::{Disk, Import, Importer, Source};
 use chrono_flow_model::input::encoding;
 use chrono_flow_model::limits::FILES_BYTES_MAX;
 use chrono_flow_platform::os::files::{self, name_of};
@@ -31,7 +31,7 @@ impl Input {
     }
 
     /// The given files, the wanted files in the given folders, or standard input. Files that are empty or unreadable are added to `import`.
-    pub fn sources(&mut self, given: &[PathBuf], wanted: &Wanted, import: &mut Import) -> Result<Vec<Source>, Failure> {
+    pub fn sources(&mut self, given: &[PathBuf], wanted: &Wanted, importer: Importer, import: &mut Import) -> Result<Vec<Source>, Failure> {
         if given.is_empty() && io::stdin().is_terminal() {
             return Err(Failure::Usage("there is no input. Name a file, or pipe one to standard input".to_owned()));
         }
@@ -49,7 +49,7 @@ impl Input {
                     continue;
                 }
                 match self.source(&path) {
-                    Ok(source) if source.text.trim().is_empty() => import.fail(source.path, "it is empty"),
+                    Ok(source) if source.text.trim().is_empty() => importer.note_empty(source.path, "it is empty", import),
                     Ok(source) => sources.push(source),
                     Err(error) if error.kind() != ErrorKind::FileTooLarge => {
                         import.fail(name_of(&path), format!("can't read it: {error}"));

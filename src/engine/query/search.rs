@@ -123,7 +123,10 @@ pub fn folders(ledger: &Ledger, counted: &FolderCounts) -> Vec<FolderInfo> {
     for (path, folder) in ledger.folders() {
         folders.entry(path).or_default().1 = folder;
     }
-    let info = |(path, (jobs, Folder { pause, notify })): (&str, (u64, Folder))| FolderInfo { path: path.to_owned(), jobs, pause, notify };
+    let info = |(path, (jobs, folder)): (&str, (u64, Folder))| {
+        let Folder { pause, notify, is_paused_by_hand } = folder;
+        FolderInfo { path: path.to_owned(), jobs, pause, notify, is_paused_by_hand }
+    };
     folders.into_iter().map(info).collect()
 }
 

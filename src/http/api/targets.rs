@@ -14,6 +14,8 @@ use crate::message::request::Request;
 use chrono_flow_api::documents::kinds::keeps_reminder;
 use chrono_flow_api::documents::settings;
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
+use chrono_flow_api::views::warnings::Warned;
+use chrono_flow_api::warnings::settings::of_target;
 use chrono_flow_engine::api::{EngineError, NotificationsChange};
 use chrono_flow_model::notifications::target;
 use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
@@ -55,9 +57,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let name = request.path_value().to_owned();
     let target: Target = json::read(request.object().await?, &context.present())?;
+    let warnings = of_target(&target).into_iter().collect();
     let (is_new, signing_key) = set(&context, &name, target).await?;
     let view = TargetView { signing_key, ..find(&context, &name)? };
-    reply::json(if is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)
+    reply::json(if is_new { StatusCode::CREATED } else { StatusCode::OK }, &Warned { changed: view, warnings })
 }
 
 /// Stores a target. Returns whether it is new, and the generated key if it is a webhook without one.

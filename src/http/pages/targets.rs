@@ -13,6 +13,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::warnings::settings::of_target;
 use chrono_flow_engine::api::{EngineError, NotificationsChange};
 use chrono_flow_model::input::words;
 use chrono_flow_model::{Announcements, Misfit, Target, TargetKind};
@@ -81,6 +82,8 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         }
     };
     match outcome {
+        // The page of the target has its warning.
+        Ok(None) if has_warning(&context, form.text("name")) => Ok(reply::redirect(&format!("{PAGE}?target={}", form.text("name")))),
         Ok(None) => Ok(reply::redirect(PAGE)),
         // Shown directly in the response, because the key must not appear in an address or in the history of the browser.
         Ok(Some(key)) => {
@@ -92,6 +95,10 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
             show(&context, &request, problem.status, &shown)
         }
     }
+}
+
+fn has_warning(context: &Context, name: &str) -> bool {
+    context.engine.notifications().targets.iter().any(|(known, target, _)| known == name && of_target(target).is_some())
 }
 
 /// Whether the form would replace another target than the one that it shows.

@@ -20,11 +20,13 @@ use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView, SkipReque
 use chrono_flow_api::views::cluster::{
     ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer,
 };
+use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
 use chrono_flow_api::views::jobs::{FolderChanged, JobView, Next, Preview};
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::runs::{CancelRun, Explanation, MarkDone, OutputSearch, RepeatRun, ResumeFlow, StartRun};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
+use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
@@ -155,10 +157,11 @@ pub const ROUTES: &[Route] = &[
     )
     .answers(&[(200, Json(form::schema_of::<Plan>))]),
     route("GET", "/folders", VIEWER, "Lists folders, with the number of jobs in each.", by!(folders::list))
-        .takes(&["folder"])
-        .answers(&[(200, Page(form::schema_of::<FolderInfo>))]),
+        .takes(&["folder", "pause_origin"])
+        .answers(&[(200, Page(form::schema_of::<FolderListed>))]),
     route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(form::schema_of::<FolderInfo>))]),
     route("PUT", "/folders/{path}", OPERATOR, "Replaces the settings of a folder: its pause and its notifications.", by!(folders::replace))
+        .takes(&["from_file"])
         .heeds(KEY)
         .reads(form::schema_of::<Folder>)
         .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
@@ -376,7 +379,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Page(form::schema_of::<TokenView>))]),
     route("POST", "/tokens", ADMIN, "Creates a token. It is shown only once.", by!(tokens::create))
         .reads(form::schema_of::<NewToken>)
-        .answers(&[(201, Json(form::schema_of::<TokenView>))])
+        .answers(&[(201, Json(form::schema_of::<Warned<TokenView>>))])
         .fails(&[409]),
     route("DELETE", "/tokens/{token}", ADMIN, "Revokes a token, and closes its connections.", by!(tokens::revoke))
         .takes(&["cascade"])
@@ -389,7 +392,7 @@ pub const ROUTES: &[Route] = &[
         .fails(&[404]),
     route("PUT", "/targets/{target}", ADMIN, "Creates or replaces a notification target.", by!(targets::replace))
         .reads(form::schema_of::<Target>)
-        .answers(&[(200, Json(form::schema_of::<TargetView>)), (201, Json(form::schema_of::<TargetView>))])
+        .answers(&[(200, Json(form::schema_of::<Warned<TargetView>>)), (201, Json(form::schema_of::<Warned<TargetView>>))])
         .fails(&[409]),
     route(
         "DELETE",
@@ -430,7 +433,7 @@ pub const ROUTES: &[Route] = &[
         .fails(&[404]),
     route("PUT", "/access/{rule}", ADMIN, "Creates or replaces an access rule.", by!(access::replace))
         .reads(form::schema_of::<AccessRule>)
-        .answers(&[(200, Json(form::schema_of::<AccessRule>))])
+        .answers(&[(200, Json(form::schema_of::<Warned<AccessRule>>))])
         .fails(&[409]),
     route("DELETE", "/access/{rule}", ADMIN, "Deletes an access rule. People who are signed in stay signed in.", by!(access::delete))
         .answers(&[(204, Content::None)])
@@ -444,6 +447,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Content::Text)]),
     route("GET", "/healthz", ANYONE, "Returns 200 while the process runs.", by!(health::alive)).answers(&[(200, Json(object))]),
     route("GET", "/readyz", ANYONE, "Returns 200 if this controller is ready, otherwise 503 with the reasons.", by!(health::ready))
+        .takes(&["worker"])
         .answers(&[(200, Json(object))]),
     route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(describe)).answers(&[(200, Json(object))]),
     route("GET", "/", ANYONE, "Lists the main paths. Browsers are redirected to `/ui/`.", by!(health::index))

@@ -141,6 +141,11 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "dry_run" => ("Only shows the effects, and changes nothing.", json!({"type": "boolean"}), json!(false)),
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
         "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
+        "worker" if pattern == "/readyz" => ("Also requires a worker that takes runs.", json!({"type": "boolean"}), json!(false)),
+        "pause_origin" => ("Adds `is_paused_by_hand` to the folders that are.", json!({"type": "boolean"}), json!(true)),
+        "from_file" => {
+            ("A new pause comes from a file, so `apply` ends it when the file has none.", json!({"type": "boolean"}), json!(false))
+        }
         "worker" if place == "query" => ("Only runs on this worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
         "worker" => ("The name of the worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
         "token" => ("The id of the token: the 8 characters after `cflow_`.", json!({"type": "string"}), json!("4Kq0ZtB9")),

@@ -32,6 +32,11 @@ pub fn labels(text: &str) -> Result<Vec<(&str, &str)>, String> {
     parts.into_iter().map(|part| pair(part).map(|(name, value)| (name, value.trim()))).collect()
 }
 
+/// The one label that release 2 read from this text, if today's labels are others.
+pub fn label_of_release_2(text: &str) -> Option<(&str, &str)> {
+    text.split_once('=').filter(|label| !label.0.is_empty() && labels(text).is_ok_and(|labels| labels != [*label]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,6 +56,7 @@ mod tests {
     #[test]
     fn labels_are_split_at_commas_only_between_pairs() {
         assert_eq!(labels("a=b, c = d "), Ok(vec![("a", "b"), ("c", "d")]));
+        assert_eq!(["q=a,b=c", "k= v", "a=b", "h=a,b"].map(label_of_release_2), [Some(("q", "a,b=c")), Some(("k", " v")), None, None]);
         assert_eq!(labels("hosts=a,b"), Ok(vec![("hosts", "a,b")]));
         assert_eq!(labels("dn=cn=a,ou=b"), Ok(vec![("dn", "cn=a,ou=b")]));
     }

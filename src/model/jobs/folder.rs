@@ -15,6 +15,19 @@ pub struct Folder {
     pub pause: Option<Pause>,
     /// The notifications for the jobs in the folder.
     pub notify: Notify,
+    /// The pause does not come from a file, so `apply` leaves it. Only the server sets this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(skip)]
+    pub is_paused_by_hand: bool,
+}
+
+impl Folder {
+    /// The folder with this pause. One that it already has keeps its origin.
+    #[doc(hidden)]
+    pub fn with_pause(self, pause: Option<Pause>, is_by_hand: bool) -> Folder {
+        let is_paused_by_hand = pause.is_some() && if pause == self.pause { self.is_paused_by_hand } else { is_by_hand };
+        Folder { pause, is_paused_by_hand, ..self }
+    }
 }
 
 /// A pause of a folder.
@@ -39,6 +52,9 @@ pub struct FolderInfo {
     pub pause: Option<Pause>,
     /// The notification rules for the jobs in the folder.
     pub notify: Notify,
+    /// Not in responses unless it is asked for, because older clients would export it.
+    #[serde(skip)]
+    pub is_paused_by_hand: bool,
 }
 
 /// The pause that applies to a job.

@@ -4,7 +4,7 @@
 //! - `sparse`: writes the fields that differ from their defaults.
 //! - `request`: the request of an HTTP job. `revision`: a job with its id, at one of its revisions.
 //! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
-//! - `order`: the orders of lists of jobs.
+//! - `order`: the orders of lists of jobs. `warning`: a likely mistake, with its code.
 
 pub mod cores;
 pub mod folder;
@@ -16,3 +16,4 @@ pub mod rules;
 pub mod sparse;
 pub mod spec;
 pub mod spec_text;
+pub mod warning;

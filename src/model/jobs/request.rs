@@ -129,25 +129,6 @@ impl HttpRequest {
         self.body.is_some() || self.secrets.contains_key(&RequestPart::Body)
     }
 
-    /// A warning for each text that looks like the name of a secret, but is sent as it is.
-    #[doc(hidden)]
-    pub fn warnings(&self) -> Vec<String> {
-        let squeezed = |text: &str| text.replace([' ', '"', '\''], "");
-        let headers = self.headers.iter().filter(|(_, value)| squeezed(value).contains("{secret:"));
-        let headers = headers.map(|(name, _)| {
-            format!(
-                "the header `{name}` is sent as text. A secret is the whole value, written as {{\"secret\": \"NAME\"}}, with the quotes"
-            )
-        });
-        let is_alike = |body: &&str| body.trim_start().starts_with('{') && squeezed(body).starts_with("{secret:") && !body.contains(',');
-        let body = self
-            .body
-            .as_deref()
-            .filter(is_alike)
-            .map(|_| "the body is sent as text. For a secret, use --http-body-secret, or an object in a file".into());
-        headers.chain(body).collect()
-    }
-
     /// The URL for everybody who can see the job.
     #[doc(hidden)]
     pub fn public_url(&self) -> String {

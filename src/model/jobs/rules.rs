@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::{Action, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
+use crate::{Action, EnvValue, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
 
 /// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
 const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at", "after"]];
@@ -50,12 +50,12 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
     Ok(())
 }
 
-/// A variable is either in `env` or a parameter. An existing job may keep a name that it has in both.
+/// A parameter overrides a variable of the job, but never a secret. An existing job may keep a name that it has in both.
 fn check_parameters(spec: &JobSpec, old: Option<&JobSpec>) -> Result<(), Misfit> {
-    let has_twice = |spec: &JobSpec, name: &str| spec.env.contains_key(name) && spec.parameters.contains_key(name);
+    let has_twice = |spec: &JobSpec, name: &str| spec.env.get(name).is_some_and(EnvValue::is_secret) && spec.parameters.contains_key(name);
     match spec.parameters.keys().find(|name| has_twice(spec, name) && !old.is_some_and(|old| has_twice(old, name))) {
         Some(name) => {
-            let allowed = "each name in only one of `env` and `parameters`. A parameter can have a default";
+            let allowed = "another name, because a parameter never replaces a secret";
             Err(Misfit::value("parameters", format!("`{name}`, which is in `env` too"), allowed))
         }
         None => Ok(()),
@@ -157,7 +157,8 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         |name: &&str| patch.get(*name).is_some_and(|value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty()));
     let mut in_the_way = Vec::new();
     for alternatives in ALTERNATIVES.iter().filter(|names| names.iter().any(&is_given)) {
-        in_the_way.extend_from_slice(alternatives);
+        // The one that the patch names stays, because the patch may name only some of its inner fields.
+        in_the_way.extend(alternatives.iter().copied().filter(|name| !is_given(name)));
     }
     if is_given(&"exec") || is_given(&"http") {
         in_the_way.push("shell");
@@ -177,6 +178,12 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         && (patch["each_worker"] == true || patch["shards"].is_number())
     {
         fan_out.retain(|name, _| name != "each_worker" && name != "shards");
+    }
+    // The names of headers have no case.
+    if let Some(Value::Object(headers)) = object.get_mut("http").and_then(|request| request.get_mut("headers"))
+        && let Some(named) = patch.get("http").and_then(|request| request["headers"].as_object())
+    {
+        headers.retain(|name, _| named.contains_key(name) || !named.keys().any(|other| other.eq_ignore_ascii_case(name)));
     }
     // Adapts the delay that is not in the patch to the one that is.
     let wait = |name: &str| u32::try_from(patch.get("retry")?.get(name)?.as_u64()?).ok();

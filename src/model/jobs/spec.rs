@@ -227,6 +227,9 @@ pub struct JobSpec {
     /// How many bytes of output are kept of a run. Of longer output, half comes from the beginning and half from the end.
     #[schemars(range(min = 0, max = limits::MAX_OUTPUT_BYTES_MAX))]
     pub max_output_bytes: u32,
+    /// The codes of the warnings that this job does not get.
+    #[schemars(schema_with = "super::warning::codes_of_jobs")]
+    pub ignore_warnings: Vec<Box<str>>,
 }
 
 impl Default for JobSpec {
@@ -278,6 +281,7 @@ impl Default for JobSpec {
             jitter_s: 0,
             notify: Notify::default(),
             max_output_bytes: limits::MAX_OUTPUT_BYTES_DEFAULT,
+            ignore_warnings: Vec::new(),
         }
     }
 }
@@ -373,6 +377,7 @@ pub const GIVEN: &[&str] = &[
     "deleted_links",
     "pending_revocations",
     "warnings",
+    "warning_details",
 ];
 
 /// The action of a job: exactly one of these.

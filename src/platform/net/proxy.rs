@@ -16,6 +16,8 @@ const PORT_DEFAULT: u16 = 1080;
 pub struct Proxies {
     variables: BTreeMap<String, String>,
     spares_this_machine: bool,
+    /// The first proxy variable counts for every scheme.
+    takes_any: bool,
     /// The flag that names one proxy for all hosts, and its value. The variables then don't count.
     by_flag: Option<(String, String)>,
 }
@@ -45,7 +47,7 @@ impl Proxies {
         Proxies::of(std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())))
     }
 
-    fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
+    pub fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
         let variables = variables.filter(|(name, value)| name.to_ascii_lowercase().ends_with("_proxy") && !value.is_empty()).collect();
         Proxies { variables, ..Proxies::default() }
     }
@@ -60,6 +62,17 @@ impl Proxies {
     /// Never uses a proxy for `localhost` and loopback addresses. For requests with credentials that must not leave the machine.
     pub fn except_for_this_machine(self) -> Proxies {
         Proxies { spares_this_machine: true, ..self }
+    }
+
+    /// As in HTTP jobs of release 2.
+    pub fn for_any_scheme(self) -> Proxies {
+        Proxies { takes_any: true, ..self }
+    }
+
+    fn of_any_scheme(&self) -> Option<(&String, &String)> {
+        ["ALL_PROXY", "all_proxy", "HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
+            .iter()
+            .find_map(|name| self.variables.get_key_value(*name))
     }
 
     /// The name and value of a variable. Lower case wins. `HTTP_PROXY` does not count, because web servers set it from a request's header.
@@ -81,6 +94,7 @@ impl Proxies {
     pub(super) fn choose(&self, scheme: &str, host: &Host) -> Result<Option<Proxy>, Failure> {
         let by_flag = self.by_flag.as_ref().map(|(flag, url)| (flag, url));
         let named = by_flag.or_else(|| self.variable(&format!("{scheme}_proxy"))).or_else(|| self.variable("all_proxy"));
+        let named = self.of_any_scheme().filter(|_| self.takes_any).or(named);
         let Some((variable, value)) = named.filter(|_| !self.is_exempt(host)) else { return Ok(None) };
         let invalid = || {
             let allowed = "http://HOST:PORT, also with https://, socks5:// or socks5h://, and with USER:PASSWORD@ in percent-encoding";
@@ -105,11 +119,11 @@ impl Proxies {
         url.host().is_some_and(|host| !matches!(self.choose(url.scheme(), &host.to_owned()), Ok(None)))
     }
 
-    /// A note for a user who expects a proxy that is not used.
-    pub fn note(&self, url: &Url) -> Option<&'static str> {
-        let (scheme, host) = (url.scheme(), &url.host()?.to_owned());
-        let is_ignored = scheme == "http" && self.variables.contains_key("HTTP_PROXY") && !self.is_exempt(host);
-        (is_ignored && matches!(self.choose(scheme, host), Ok(None))).then_some("as in curl, `HTTP_PROXY` has no effect. Set `http_proxy`")
+    /// The variable from which a user may expect a proxy for this URL, although none is used.
+    pub fn unused_for(&self, url: &Url) -> Option<&str> {
+        let host = &url.host()?.to_owned();
+        let is_direct = !self.is_exempt(host) && matches!(self.choose(url.scheme(), host), Ok(None));
+        self.of_any_scheme().filter(|_| is_direct).map(|(name, _)| name.as_str())
     }
 }
 

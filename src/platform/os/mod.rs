@@ -4,9 +4,10 @@
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
 //! - `files`: reads the files that users name. `movable`: a socket that can change its runtime.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
-//! - `threads`: those for requests. `disk`: the room on a disk.
+//! - `threads`: those for requests. `disk`: the room on a disk. `compat`: the variable for the behaviour of release 2.
 
 pub mod clock;
+pub mod compat;
 #[cfg(target_os = "linux")]
 pub mod disk;
 pub mod files;

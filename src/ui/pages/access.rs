@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{copyable, icon, input, plural, prose, select};
+use crate::widgets::{copyable, icon, input, plural, prose, select, warnings};
+use chrono_flow_model::Warning;
 use chrono_flow_model::rights::identity::host;
 use chrono_flow_model::rights::token;
 use chrono_flow_model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
@@ -96,6 +97,8 @@ pub struct TokensPage<'a> {
     pub revoking: (&'a str, &'a str),
     /// The tokens that were created through the one to revoke. If there are any, the page asks whether to revoke them too.
     pub offered: &'a [(String, Token)],
+    /// The likely mistakes in the new token.
+    pub warnings: &'a [Warning],
 }
 
 pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
@@ -108,6 +111,7 @@ pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
         main #main.settings {
             header.title { h1 { "Tokens" } }
             p.lead { "Tokens for the API and for these pages. The user that runs the server needs no token on the same machine." }
+            (warnings(page.warnings))
             @if let Some(made) = page.made {
                 @let expiry = expires_at.map(|at| format!(" Expires: {} {}.", clock.when(at), clock.zone_words()));
                 (shown_once(&html! { b { "Copy this token now." } " It is shown only once." (expiry.unwrap_or_default()) }, made))
@@ -185,6 +189,7 @@ pub struct AccessPage<'a> {
     pub folder: Option<&'a str>,
     /// The display name of the identity provider.
     pub provider: Option<&'a str>,
+    pub warnings: &'a [Warning],
     /// The reason why nothing was changed.
     pub wrong: Option<&'a str>,
     pub now: UnixMs,
@@ -213,6 +218,7 @@ pub fn access(page: &AccessPage) -> Markup {
                 }
             }
             @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
+            (warnings(page.warnings))
             @if rules.is_empty() && tokens.is_empty() {
                 div.empty { h2 { "There are no access rules" @if page.folder.is_some() { " for this folder" } } p { "People with " a href="/ui/tokens" { "a token" } " need none." } }
             } @else {

@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{icon, input, mark, plural, prose, query_value, select};
+use crate::widgets::{icon, input, mark, plural, prose, query_value, select, warnings};
+use chrono_flow_api::warnings::settings::of_target;
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Target, TargetKind, limits};
 
@@ -62,6 +63,7 @@ pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
                 header.title { h1 { "Edit the target " (name) } }
                 p.lead { "Leave " code { (HIDDEN) } " as it is to keep a stored secret." }
                 (news(page))
+                (warnings(of_target(draft).as_slice()))
                 div.halves { (form(name, draft)) }
             }
         }

@@ -3,7 +3,7 @@ import { load, morph, tell, unsaved } from './live.js'
 
 const PAUSE_MS = 150
 // Other fields renew the preview when the user leaves them.
-const WHILE_TYPING = ['name', 'schedule', 'time_zone', 'business_days', 'yaml']
+const WHILE_TYPING = ['name', 'schedule', 'time_zone', 'business_days', 'command', 'yaml']
 const DRAFT = `draft:${location.pathname}${location.search}`
 
 // A switch of the view replaces the form.
@@ -21,7 +21,7 @@ async function shown({ action, fields }) {
 
 // ---- the preview
 
-let timer, last = 0
+let timer, last = 0, filledShell
 function cancelPreview() {
   last++
   clearTimeout(timer)
@@ -33,6 +33,9 @@ function previewSoon() {
   timer = setTimeout(async () => {
     const fresh = await shown(input())
     if (asked !== last) return
+    // The server fills in the program of a `#!` line.
+    const [shell, filled] = [current(), fresh].map(form => form?.elements.shell)
+    if (shell && filled && !shell.value) shell.value = filledShell = filled.value
     for (const part of fresh?.querySelectorAll('[data-preview]') ?? []) {
       const old = current().querySelector(`[data-preview="${part.dataset.preview}"]`)
       if (old) morph(old, part)
@@ -41,6 +44,9 @@ function previewSoon() {
 }
 
 on('input', ({ target }) => {
+  // A shell that came from the `#!` line follows that line.
+  const { shell } = current().elements
+  if (target.name === 'command' && shell && shell.value === filledShell) shell.value = ''
   keepDraft()
   if (target.name === 'yaml') target.rows = target.value.split('\n').length + 2
   // The line under an error stays until the next answer arrives.

@@ -67,6 +67,21 @@ fn all_errors_come_at_once_at_their_fields_and_nothing_typed_is_lost() {
 }
 
 #[test]
+fn a_new_shebang_fills_in_the_shell_and_an_old_one_is_only_warned_of() {
+    let server = TestServer::start();
+    let page = new(&server).with(&[("command", "#!/usr/bin/env bash\na | b")]).press("show", "form");
+    assert!(page.value("shell") == "bash" && page.text().contains("[pipe_hides_failure]"), "{}", page.text());
+    assert!(!page.with(&[("ignore_warnings", "pipe_hides_failure")]).press("show", "form").text().contains("A failure of"));
+    new(&server).with(&[("command", "#!/bin/bash -e\nfalse")]).saves();
+    assert_eq!(server.get("/jobs/1").json()["shell"], "/bin/bash -e");
+
+    server.create("a/old", json!({"command": "#!/bin/bash -e\nfalse"}));
+    Page::open(&server, "/ui/jobs/2/edit").with(&[("timeout_s", "5")]).saves();
+    assert_eq!(server.get("/jobs/2").json()["shell"], Value::Null);
+    assert!(Page::open(&server, "/ui/jobs/2/edit").text().contains("[ignored_shebang]"));
+}
+
+#[test]
 fn the_input_of_another_choice_is_dropped_only_on_request() {
     let server = TestServer::start();
     new(&server).saves();

@@ -1,4 +1,4 @@
-//! Saving an unchanged form changes nothing, for random jobs. Their values come from the schema, so new fields are included.
+//! A change touches only what it names, for random jobs. Their values come from the schema, so new fields are included.
 
 use chrono_flow::model::{JobSpec, form};
 use serde_json::{Map, Value, json};
@@ -102,12 +102,99 @@ fn written(job: &Value) -> Map<String, Value> {
     form::properties(JobSpec::schema()).map(|(name, _)| (name.to_owned(), job[name].clone())).collect()
 }
 
-#[test]
-fn an_unchanged_form_changes_nothing_in_either_view_and_makes_an_exact_copy() {
+fn server_with_targets() -> TestServer {
     let server = TestServer::start();
     for name in ["ops", "pager"] {
         server.send_json("PUT", &format!("/targets/{name}"), &json!({"kind": "slack", "url": "https://example.com/hook"}));
     }
+    server
+}
+
+/// The paths of all single fields, such as `http.url`, with their schemas.
+fn leaves() -> Vec<(String, &'static Value)> {
+    let of = |(name, schema): (&str, &'static Value)| match schema["properties"].is_object() {
+        true => form::properties(schema).map(|(inner, schema)| (format!("{name}.{inner}"), schema)).collect(),
+        false => vec![(name.to_owned(), schema)],
+    };
+    form::properties(JobSpec::schema()).flat_map(of).collect()
+}
+
+fn at<'a>(job: &'a Value, path: &str) -> &'a Value {
+    path.split('.').fold(job, |outer, name| &outer[name])
+}
+
+/// The fields that docs/api.md says a change of this one takes with it, because they would contradict it.
+fn gives_way(path: &str, before: &Value) -> &'static [&'static str] {
+    match path.split('.').next().unwrap() {
+        "http" if before["http"].is_null() => &["http", "command", "exec", "shell", "stdin"],
+        "command" => &["exec", "http"],
+        "exec" => &["command", "http", "shell"],
+        "schedule" | "at" | "after" => &["schedule", "at", "after", "business_days"],
+        "fan_out" if before["fan_out"].is_null() => &["fan_out"],
+        "fan_out" => &["fan_out.shards", "fan_out.each_worker"],
+        "retry" => &["retry.backoff_s", "retry.max_backoff_s"],
+        _ => &[],
+    }
+}
+
+/// Returns whether the field has changed.
+#[track_caller]
+fn assert_only(path: &str, before: &Value, after: &Value) -> bool {
+    let may_change =
+        |other: &str| other == path || gives_way(path, before).iter().any(|it| other == *it || other.starts_with(&format!("{it}.")));
+    for (other, _) in leaves().iter().filter(|(other, _)| !may_change(other)) {
+        assert_eq!(at(after, other), at(before, other), "a change of `{path}` has changed `{other}`");
+    }
+    at(before, path) != at(after, path)
+}
+
+#[test]
+fn a_patch_or_a_form_changes_only_the_field_that_it_names() {
+    let server = server_with_targets();
+    let (mut patched, mut typed) = (std::collections::BTreeSet::new(), 0);
+    for seed in seeds(20) {
+        let (_seed, random) = (OnPanic(seed), &mut Random(seed));
+        let (job, other) = (create(&server, random, seed), create(&server, random, seed + 1_000_000));
+        let address = format!("/jobs/{}", job["id"]);
+        let restore = || assert_eq!(server.send_json("PUT", &address, &without_nulls(written(&job))).status, 200);
+        let form_of = |job: &Value| Page::open(&server, &format!("/ui/jobs/{}/edit", job["id"]));
+        let donor = form_of(&other);
+        for (path, schema) in leaves().iter().filter(|(path, _)| path != "name") {
+            let new = value(random, path.rsplit('.').next().unwrap(), schema);
+            let patch = path.rsplit('.').fold(new.clone(), |inner, name| json!({name: inner}));
+            declare_ties(&server, &patch);
+            let answer = server.send_json("PATCH", &address, &patch);
+            if answer.status == 200 {
+                patched.extend(assert_only(path, &job, &answer.json()).then(|| path.clone()));
+                restore();
+            } else if path.starts_with("http.") && job["http"].is_object() {
+                assert_ne!(answer.json()["code"], "missing_field", "{patch}");
+            }
+            let form = form_of(&job);
+            let has_one = |page: &Page| page.sent().iter().filter(|(name, _)| name == path).count() == 1;
+            let is_text = !form::takes(schema, "array") || path == "exec";
+            // The form shows times in the zone of the job, and they stay as they are shown.
+            let is_moved = path == "time_zone" && ["at", "starts_at", "ends_at"].iter().any(|time| !job[time].is_null());
+            if is_text && !is_moved && has_one(&form) && has_one(&donor) && form.value(path) != donor.value(path) {
+                form.with(&[(path, donor.value(path))]).save();
+                typed += usize::from(assert_only(path, &job, &server.get(&address).json()));
+                restore();
+            }
+        }
+    }
+    let nested =
+        ["http.url", "http.method", "http.headers", "http.expect_status", "retry.max_attempts", "notify.on", "fan_out.parallel_max"];
+    assert!(nested.iter().all(|path| patched.contains(*path)) && typed > 100, "{typed} {patched:?}");
+}
+
+fn without_nulls(mut job: Map<String, Value>) -> Value {
+    job.retain(|_, value| !value.is_null());
+    job.into()
+}
+
+#[test]
+fn an_unchanged_form_changes_nothing_in_either_view_and_makes_an_exact_copy() {
+    let server = server_with_targets();
     for seed in seeds(30) {
         let _seed = OnPanic(seed);
         let job = create(&server, &mut Random(seed), seed);

@@ -71,6 +71,9 @@ pub fn job(random: &mut Random, now: UnixMs, name: &str, earlier: &[String], oth
     });
     add_some(random, &mut spec, 45, often);
     add_action(random, &mut spec);
+    if spec["working_dir"].is_string() {
+        spec["ignore_warnings"] = json!(["catch_up_defeated"]);
+    }
     if earlier.is_empty() {
         add_times(random, &mut spec, now);
     } else {

@@ -345,7 +345,7 @@ impl User<'_> {
     fn folder(&mut self, pause: Option<Pause>) -> Folder {
         let notify = json!({"to": ["team"]});
         self.sim.observer.as_mut().unwrap().story.folders.insert(folder_path(), notify.clone());
-        Folder { pause, notify: from_value(notify).unwrap() }
+        Folder { is_paused_by_hand: pause.is_some(), pause, notify: from_value(notify).unwrap() }
     }
 
     fn put_lock(&mut self, name: &'static str, max: u32) {

@@ -22,6 +22,8 @@ use crate::guardian::PROCESS_NAME;
 use crate::guardian::descendants::proc_table::has_name;
 
 const NAME: &str = "chrono-flow-script";
+/// Release 2 passed the script as `/dev/fd/20`, and scripts read themselves there.
+const SCRIPT_FD: i32 = 20;
 /// The places for the scripts of other users, who can't enter the data directory. The first one that is writable is used.
 const SHARED_PLACES: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 /// Programs that refuse a script without this extension.
@@ -129,7 +131,7 @@ impl Scripts {
 }
 
 impl Script {
-    /// Writes the file. Allocates nothing, so that a starting child can call it.
+    /// Writes the file, and leaves it open as [`SCRIPT_FD`]. Allocates nothing, so that a starting child can call it.
     pub fn write(&self) -> rustix::io::Result<()> {
         rustix::fs::mkdir(self.dir.as_c_str(), Mode::RWXU)?;
         let file = rustix::fs::open(self.path.as_c_str(), OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::RWXU)?;
@@ -141,7 +143,14 @@ impl Script {
         while !rest.is_empty() {
             rest = rest.split_at(rustix::io::write(&file, rest)?).1;
         }
-        Ok(())
+        let to_read = rustix::fs::open(self.path.as_c_str(), OFlags::RDONLY, Mode::empty())?;
+        if to_read.as_raw_fd() == SCRIPT_FD {
+            std::mem::forget(to_read);
+            return Ok(());
+        }
+        // SAFETY: the call takes numbers, and the child has a table of descriptors of its own.
+        let copied = unsafe { syscalls::syscall!(syscalls::Sysno::dup3, to_read.as_raw_fd(), SCRIPT_FD, 0) };
+        copied.map(drop).map_err(|errno| rustix::io::Errno::from_raw_os_error(errno.into_raw()))
     }
 }
 

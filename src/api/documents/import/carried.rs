@@ -89,6 +89,8 @@ pub struct Import {
     pub lost: Vec<(String, String)>,
     /// Jobs and whole files that can't be converted. They make the command fail, because `apply --prune` would delete these jobs.
     pub failed: Vec<(String, String)>,
+    /// Crontabs without jobs. They are only warnings, but the command before the import may have failed, so they stop `apply --prune`.
+    pub gaps: Vec<(String, String)>,
     /// A lower limit than that of files, for a server. Jobs copy what they share, so a small text can become large.
     bytes_max: Option<usize>,
     /// The size of all jobs, if there is such a limit.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use crate::documents::fields::carriage_return;
 use crate::documents::kinds::{Kind, World};
+use crate::warnings::carriage_return;
 use chrono_flow_model::input::tree::{frame, write};
 use chrono_flow_model::schedule::{self, Schedule};
 use chrono_flow_model::text::{shell, visible, visible_json};
@@ -51,7 +51,10 @@ impl Output {
 
 /// Checks the jobs, and formats the valid ones. If anything has failed, the text says so to `apply`.
 pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs) -> Output {
-    let Import { mut jobs, mut lost, mut failed, .. } = import;
+    let Import { mut jobs, mut lost, mut failed, gaps, .. } = import;
+    let is_empty = !gaps.is_empty() || jobs.is_empty();
+    // A page has no mark that protects a later `--prune`, and nothing to apply.
+    if syntax == Syntax::BareYaml { &mut failed } else { &mut lost }.extend(gaps);
     if jobs.is_empty() && lost.is_empty() && failed.is_empty() {
         failed.push(("the input".to_owned(), "it contains no jobs".to_owned()));
     }
@@ -71,7 +74,8 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
     for job in jobs {
         let (fields, source, notes) = (document(&job), job.source, job.notes);
         users.extend(fields.get("user").and_then(Value::as_str).map(str::to_owned));
-        lost.extend(carriage_return(&fields).map(|(_, why)| (source.clone(), why)));
+        let command = fields.get("command").and_then(Value::as_str);
+        lost.extend(command.and_then(carriage_return).map(|warning| (source.clone(), warning.to_string())));
         all_notes.extend(notes.iter().filter(|_| syntax != Syntax::Yaml).map(|text| [job.name.clone(), source.clone(), text.clone()]));
         if syntax == Syntax::Json {
             texts.push(pretty(Value::Object(fields)));
@@ -83,10 +87,12 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
         texts.join("---\n")
     } else if syntax == Syntax::Json {
         texts.extend((!failed.is_empty()).then(|| pretty(json!({frame::FAILED_KEY: format!("Not converted: {}", failed.len())}))));
+        texts.extend((is_empty && failed.is_empty()).then(|| pretty(json!({frame::EMPTY_KEY: true}))));
         if texts.is_empty() { "[]\n".to_owned() } else { format!("[\n{}\n]\n", texts.join(",\n")) }
     } else {
         let more: String = lost.iter().skip(WARNINGS_MAX).map(|(place, what)| comment(&format!("{place}: {what}"))).collect();
-        frame::around(&(texts.join("---\n") + &more), !failed.is_empty())
+        let mark = (!failed.is_empty()).then_some(frame::FAILED).or(is_empty.then_some(frame::EMPTY));
+        frame::around(&(texts.join("---\n") + &more), mark)
     };
     Output { text, count, locks, failed, lost, notes: all_notes, users }
 }

@@ -3,6 +3,7 @@
 //! - `importer` chooses among `crontab`, `systemd` and `records`: the other programs. They turn texts into the types in `carried`.
 //! - `convert` checks the jobs, and writes their documents. `chains` ties them to each other.
 //! - `fields`, `units`, `shell_words`: notations that several programs use. `names`: the names of the jobs.
+//! - `release_2` recognises the jobs that release 2 has imported under other names.
 
 mod carried;
 mod chains;
@@ -12,6 +13,7 @@ mod fields;
 mod importer;
 mod names;
 mod records;
+pub mod release_2;
 mod shell_words;
 mod systemd;
 mod units;

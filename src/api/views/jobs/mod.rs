@@ -21,6 +21,8 @@ use chrono_flow_model::{
 use self::shown_spec::ShownSpec;
 use super::calendars::{Exception, exceptions};
 use super::open::Open;
+use super::warnings::Warnings;
+use crate::warnings::times::of_schedule;
 
 /// The numbers of clock changes to describe, and to search for them.
 const CLOCK_CHANGES: usize = 2;
@@ -71,9 +73,8 @@ pub struct JobView<Spec, Last = Occurrence> {
     /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pending_revocations: u32,
-    /// Likely mistakes, such as a schedule that means something else in AWS. Only in the response to a change, and only if there are any.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -133,7 +134,7 @@ impl<'a> JobView<ShownSpec<'a>> {
             last_occurrence: None,
             deleted_links: Vec::new(),
             pending_revocations: 0,
-            warnings: Vec::new(),
+            warnings: Warnings::default(),
         }
     }
 }
@@ -142,34 +143,6 @@ impl<'a> JobView<ShownSpec<'a>> {
 pub fn in_words(spec: &JobSpec) -> Option<String> {
     let times = schedule::in_words(spec.schedule.as_deref()?, &spec.time_zone, schedule::seed(&spec.name)).ok()?;
     Some(times + &schedule::days_in_words(spec.calendar.as_deref(), spec.when_closed, &spec.business_days))
-}
-
-/// The likely mistakes in a valid schedule.
-pub fn warnings(expression: Option<&str>) -> Vec<String> {
-    expression.and_then(schedule::foreign_warning).into_iter().collect()
-}
-
-/// The likely mistakes in the days of a job that was just saved. `old` is the agenda of its previous version.
-pub fn agenda_warnings(job: &Job, agenda: &Agenda, old: Option<&Agenda>, now: UnixMs) -> Vec<String> {
-    let (spec, after) = (&job.spec, now.max(job.effective_from));
-    let mut lost = agenda.moved_into_past(after, old).filter(|_| spec.is_enabled);
-    let first_lost = lost.next().map(|first| {
-        let more = if lost.next().is_some() { " So are later ones." } else { "" };
-        format!("The run of {} is skipped: {}.{more}", first.from, first.cause)
-    });
-    let waiting = agenda.marks().landing_after(after).filter(|moved| moved.from <= job.effective_from);
-    let mut waiting = waiting.filter(|moved| agenda.marks().skip_at(moved.to).is_none());
-    let first_waiting = waiting.next().map(|first| {
-        let fate = if spec.is_enabled { "It still runs then, unless you skip it" } else { "It is skipped if the job is paused then" };
-        let more = if waiting.next().is_some() { " More moved runs wait after it." } else { "" };
-        format!("The run of {} has already moved to {}. {fate}.{more}", first.from, first.to)
-    });
-    first_lost.into_iter().chain(first_waiting).chain(never_runs(agenda, after)).collect()
-}
-
-fn never_runs(agenda: &Agenda, after: UnixMs) -> Option<String> {
-    let is_barren = agenda.fires().next_after(after).is_some() && agenda.clone().without_skips().runs(after, after).next().is_none();
-    is_barren.then(|| "The job has no coming run, because `calendar` or `business_days` leave out all its times.".to_owned())
 }
 
 /// Whether the days of a job leave it the runs that a clock change affects.
@@ -187,6 +160,22 @@ pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
 pub fn next_fires(job: &Job, agenda: Option<Agenda>, now: UnixMs, after: UnixMs, count: usize) -> Vec<UnixMs> {
     let Some(agenda) = agenda.filter(|_| job.spec.is_enabled && after < UnixMs::MAX) else { return Vec::new() };
     agenda.runs(now.max(job.effective_from), after.max(job.effective_from)).map(|due| due.at).take(count).collect()
+}
+
+/// A folder in a list.
+#[derive(Serialize, JsonSchema)]
+pub struct FolderListed {
+    #[serde(flatten)]
+    pub folder: FolderInfo,
+    /// The pause does not come from a file, so `apply` leaves it. Only with `?pause_origin=true`, and only if it is true.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_paused_by_hand: bool,
+}
+
+impl FolderListed {
+    pub fn new(folder: FolderInfo, has_origin: bool) -> FolderListed {
+        FolderListed { is_paused_by_hand: has_origin && folder.is_paused_by_hand, folder }
+    }
 }
 
 /// The response to a change of a folder.
@@ -223,9 +212,8 @@ pub struct Next {
     #[serde(default)] // Release 1 does not send it.
     #[schemars(!default)]
     pub clock_changes: Vec<ClockChange>,
-    /// Likely mistakes, such as a schedule that means something else in AWS. Only if there are any.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }
 
 impl Next {
@@ -237,7 +225,7 @@ impl Next {
             next: next_fires(job, agenda.clone(), now, after, count),
             exceptions: Vec::new(),
             clock_changes: Vec::new(),
-            warnings: warnings(job.spec.schedule.as_deref()),
+            warnings: of_schedule(job, agenda.as_ref().filter(|_| after < UnixMs::MAX), after).into_iter().collect(),
         };
         let Some(agenda) = agenda else { return told };
         let changes = agenda.fires().clock_changes(if after < UnixMs::MAX { after } else { now }, CLOCK_CHANGES_SEARCHED);
@@ -247,7 +235,6 @@ impl Next {
             let to = told.next.last().copied().filter(|_| told.next.len() == count).unwrap_or(UnixMs::MAX);
             let max = if told.next.is_empty() { count } else { limits::PREVIEW_FIRES_MAX as usize };
             told.exceptions = exceptions(&agenda, now, after, to, max);
-            told.warnings.extend(never_runs(&agenda, after).filter(|_| told.next.is_empty()));
         }
         told
     }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use chrono_flow_api::warnings::reads_clock;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::flows::member::DATE_VARIABLE;
-use chrono_flow_model::{BackfillRequest, Job, JobSpec, Only, UnixMs};
+use chrono_flow_model::{BackfillRequest, Code, Job, Only, UnixMs};
 
 /// A warning names this many jobs.
 const NAMED_MAX: usize = 10;
-/// In a shell, the name of a program can follow these words.
-const PREFIXES: [&str; 10] = ["if", "then", "else", "do", "{", "(", "env", "exec", "command", "busybox"];
 
 pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: UnixMs) -> Vec<String> {
     let steps = Vec::from_iter(ledger.later_steps(job.id).into_iter().filter_map(|step| ledger.job(step)));
@@ -19,6 +18,8 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
     let lacks_worker = |job: &&Job| {
         job.spec.fan_out.is_some_and(|fan_out| fan_out.each_worker) && ledger.workers_for(&job.spec).iter().any(|it| ledger.is_drained(it))
     };
+    let takes_today =
+        |job: &&Job| reads_clock(&job.spec) && !job.spec.ignore_warnings.iter().any(|it| **it == *Code::BackfillReadsClock.name());
     let warnings = [
         (request.until > now + 60_000).then(|| "`until` is in the future, so the backfill ends now.".into()),
         (request.parallel_max > 1 && ledger.is_strict(job.id)).then(|| "The `overlap` of the job allows only one run at a time.".into()),
@@ -32,7 +33,7 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
         }),
         names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),
         names(ledger, job, all().filter(lacks_worker)).map(drained_workers),
-        names(ledger, job, all().filter(|job| uses_today(&job.spec))).map(wrong_day),
+        names(ledger, job, all().filter(takes_today)).map(wrong_day),
         names(ledger, job, all().filter(|job| job.spec.needs.iter().any(|need| !need.is_by_due_time()))).map(needs_by_age),
     ];
     warnings.into_iter().flatten().collect()
@@ -53,10 +54,8 @@ fn paused_steps(steps: String) -> String {
 }
 
 fn wrong_day(jobs: String) -> String {
-    format!(
-        "The command of {jobs} calls `date`, which gives today's date in every run of the backfill. \
-         For the due time, use ${DATE_VARIABLE} or $CHRONO_FLOW_SCHEDULED_AT."
-    )
+    let text = format!("The command of {jobs} calls `date`, which gives today's date in every run of the backfill.");
+    Code::BackfillReadsClock.warn(text, format!("For the due time, use ${DATE_VARIABLE} or $CHRONO_FLOW_SCHEDULED_AT.")).to_string()
 }
 
 fn needs_by_age(jobs: String) -> String {
@@ -71,37 +70,4 @@ fn names<'a>(ledger: &Ledger, root: &Job, jobs: impl Iterator<Item = &'a Job>) -
     let names = BTreeSet::from_iter(jobs.map(|job| ledger.name_for(root.id, &job.spec.name)));
     let more = if names.len() > NAMED_MAX { " and others" } else { "" };
     (!names.is_empty()).then(|| Vec::from_iter(names.into_iter().take(NAMED_MAX)).join(", ") + more)
-}
-
-/// Whether a command asks the clock for the date, and never names its due time.
-fn uses_today(spec: &JobSpec) -> bool {
-    let texts = || spec.command.iter().chain(spec.exec.iter().flatten()).chain(&spec.stdin);
-    texts().any(|text| calls_date(text)) && !texts().any(|text| text.contains(DATE_VARIABLE) || text.contains("CHRONO_FLOW_SCHEDULED_AT"))
-}
-
-fn calls_date(script: &str) -> bool {
-    let commands = script.split("$(").flat_map(|part| part.split([';', '|', '&', '`', '\n']));
-    let mut programs =
-        commands.filter_map(|command| command.split_whitespace().find(|word| !word.contains('=') && !PREFIXES.contains(word)));
-    programs
-        .any(|word| word.trim_start_matches('(').split([')', '>']).next().is_some_and(|name| name == "date" || name.ends_with("bin/date")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_call_of_date_without_the_due_time_is_warned_of() {
-        let warns = |command| uses_today(&JobSpec::new("a", "@daily", command));
-        for command in ["load --day=$(date +%F)", "x `/bin/date`", "echo \"$(date)\"", "a && TZ=UTC date>day", "if a; then date -I; fi"] {
-            assert!(warns(command), "{command}");
-        }
-        for command in
-            ["update --date x", "psql -c 'select max(date) from t'", "date -d $CHRONO_FLOW_DATE", "date; x $CHRONO_FLOW_SCHEDULED_AT"]
-        {
-            assert!(!warns(command), "{command}");
-        }
-        assert!(uses_today(&JobSpec { exec: Some(["sh", "-c", "date +%F"].map(Into::into).into()), ..JobSpec::default() }));
-    }
 }

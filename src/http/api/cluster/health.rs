@@ -7,6 +7,9 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::json;
 
+use chrono_flow_model::Code;
+use chrono_flow_platform::os::compat::Old;
+
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
@@ -38,10 +41,15 @@ pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
 }
 
 /// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
-pub async fn ready(context: Arc<Context>, _: Request) -> Answer {
-    let readiness = context.engine.readiness();
+pub async fn ready(context: Arc<Context>, request: Request) -> Answer {
+    let needs_worker = request.query.boolean("worker")?;
+    let readiness = context.engine.readiness(needs_worker.unwrap_or_else(|| Old::Readyz.is_on()));
     if readiness.is_ready {
-        let warnings: Vec<&String> = readiness.troubles.iter().map(|trouble| &trouble.summary).collect();
+        let mut warnings: Vec<String> = readiness.troubles.iter().map(|trouble| trouble.summary.clone()).collect();
+        if readiness.lacks_worker && needs_worker.is_none() {
+            let remedy = format!("To wait for one, ask for /readyz?worker=true, or set {} on the controllers.", Old::Readyz.setting());
+            warnings.push(Code::NoWorker.warn("This controller is ready, but no worker takes runs.", remedy).to_string());
+        }
         let mut body = json!({"status": "ready"});
         if !warnings.is_empty() {
             body["warnings"] = json!(warnings);

@@ -17,17 +17,18 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::{Request, Tags, check_match};
 use crate::why::job_of;
 use chrono_flow_api::views::jobs::shown_spec::ShownSpec;
-use chrono_flow_api::views::jobs::{Deleted, JobView, agenda_warnings, warnings};
+use chrono_flow_api::views::jobs::{Deleted, JobView};
+use chrono_flow_api::warnings::times::of_moves;
 use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_model::input::pairs;
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::text::alike::same;
-use chrono_flow_model::{Cause, Job, JobId, Misfit, Revision, UnixMs, WhenClosed, limits};
+use chrono_flow_model::{Cause, Code, Job, JobId, Misfit, Revision, UnixMs, Warning, WhenClosed, limits};
 use chrono_flow_store::{JobFilter, RunFilter};
 
 use super::sorting;
 
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
-const ON_HOLD: &str = "No job runs, because the cluster is on hold after a restore. An admin ends that with `chrono-flow cluster resume`.";
 /// How often a patch is retried if somebody else changes the job at the same time.
 const PATCH_ATTEMPTS_MAX: u32 = 5;
 /// The same for all repetitions of a request together.
@@ -36,7 +37,7 @@ const PATCH_NAMES_MAX: u32 = 250;
 /// `GET /jobs`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let filter = JobFilter { folder: lookup::folder(&context, query).await?, ..filter(query)? };
+    let filter = JobFilter { folder: lookup::folder(&context, query).await?, ..filter(&context, query).await? };
     let (limit, is_current) = (query.limit()?, context.engine.catch_up().await);
     let (jobs, total, next) = if sorting::order(query)?.is_some() {
         let asked = sorting::read(query, filter, context.now_to_show(), limit)?;
@@ -239,10 +240,13 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     let agenda = context.engine.agenda(&job, None);
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
-    view.warnings = warnings(job.spec.schedule.as_deref());
-    view.warnings.extend(warnings_of_days(context, &job, agenda).await);
-    view.warnings.extend(job.spec.http.iter().flat_map(|request| request.warnings()));
-    view.warnings.extend(context.engine.hold().map(|_| ON_HOLD.to_owned()));
+    let mut warnings = warnings_of_moves(context, &job, agenda).await;
+    warnings.extend(lookup::warnings::of_job(context, &job));
+    warnings.extend(context.engine.hold().map(|_| {
+        Code::OnHold
+            .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")
+    }));
+    view.warnings = warnings.into_iter().collect();
     let mut response = reply::json(if changed.is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)?;
     tag(&mut response, job.revision);
     if changed.is_new {
@@ -251,13 +255,13 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     Ok(response)
 }
 
-async fn warnings_of_days(context: &Context, job: &Job, agenda: Option<Agenda>) -> Vec<String> {
+async fn warnings_of_moves(context: &Context, job: &Job, agenda: Option<Agenda>) -> Vec<Warning> {
     let mut old = None;
     if job.spec.when_closed == WhenClosed::Previous && job.revision > 1 {
         let records = lookup::revisions(context, job.id, 2).await.unwrap_or_default();
         old = records.get(1).and_then(job_of).filter(|old| old.spec.is_enabled).and_then(|old| context.engine.agenda(&old, None));
     }
-    agenda.map_or(Vec::new(), |agenda| agenda_warnings(job, &agenda, old.as_ref(), context.now_to_show()))
+    agenda.map_or(Vec::new(), |agenda| of_moves(job, &agenda, old.as_ref(), context.now_to_show()))
 }
 
 async fn view<'a>(context: &Context, job: &'a Job, agenda: Option<Agenda>, last_runs: &LastRuns, now: UnixMs) -> JobView<ShownSpec<'a>> {
@@ -283,10 +287,20 @@ fn tag(response: &mut Response, revision: Revision) {
     reply::set(response, ETAG, &format!("\"{revision}\""));
 }
 
-fn filter(query: &Query) -> Result<JobFilter, Problem> {
-    let labels: Vec<_> = query.all("label").map(JobFilter::label).collect();
-    if labels.iter().any(|(name, _)| name.is_empty()) {
-        return Err(not_allowed("label", "", "`name` or `name=value`"));
+async fn filter(context: &Context, query: &Query) -> Result<JobFilter, Problem> {
+    let mut labels = Vec::new();
+    for text in query.all("label") {
+        let whole = JobFilter { labels: vec![JobFilter::label(text)], ..JobFilter::default() };
+        if whole.labels[0].0.is_empty() {
+            return Err(not_allowed("label", "", "`name` or `name=value`"));
+        }
+        // The text has the labels that `job create --label` reads from it, unless a job has it as one label.
+        match pairs::label_of_release_2(text).and(pairs::labels(text).ok()) {
+            Some(each) if context.engine.jobs(&whole, None, 1).await?.total == 0 => {
+                labels.extend(each.into_iter().map(|(name, value)| (name.to_owned(), Some(value.to_owned()))));
+            }
+            _ => labels.extend(whole.labels),
+        }
     }
     Ok(JobFilter { name: query.one("name")?.map(str::to_owned), is_enabled: query.boolean("enabled")?, labels, ..JobFilter::default() })
 }

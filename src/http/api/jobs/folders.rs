@@ -13,7 +13,7 @@ use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::documents::kinds::keeps_reminder;
-use chrono_flow_api::views::jobs::FolderChanged;
+use chrono_flow_api::views::jobs::{FolderChanged, FolderListed};
 use chrono_flow_engine::api::Requester;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::{Folder, FolderInfo, Misfit, Notify, Run, RunState, limits};
@@ -27,6 +27,8 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     if let Some(within) = within {
         folders.retain(|folder| folder.path == within || lies_in(&folder.path, &within));
     }
+    let has_origin = request.query.boolean("pause_origin")? == Some(true);
+    let folders: Vec<_> = folders.into_iter().map(|folder| FolderListed::new(folder, has_origin)).collect();
     let mut response = reply::json(StatusCode::OK, &folders)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -46,9 +48,12 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let keeps_reminder = keeps_reminder(&fields);
     let mut folder = checked(&context, fields)?;
     context.engine.catch_up().await;
+    let old = set_on(&context, &path).await?;
     if keeps_reminder {
-        folder.notify.remind_after_s = set_on(&context, &path).await?.notify.remind_after_s;
+        folder.notify.remind_after_s = old.notify.remind_after_s;
     }
+    let is_by_hand = request.query.boolean("from_file")? != Some(true);
+    let folder = Folder { notify: folder.notify, ..old.with_pause(folder.pause, is_by_hand) };
     change(&context, path, folder, context.caller.requester(request.key()?)).await
 }
 
@@ -57,10 +62,13 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
     let patch = request.object().await?;
     context.engine.catch_up().await;
-    let set = serde_json::to_value(set_on(&context, &path).await?).map_err(Problem::internal)?;
+    let old = set_on(&context, &path).await?;
+    let is_by_hand = old.is_paused_by_hand || patch.contains_key("pause");
+    let set = serde_json::to_value(Folder { is_paused_by_hand: false, ..old }).map_err(Problem::internal)?;
     let mut fields = set.as_object().cloned().unwrap_or_default();
     json::merge(&mut fields, patch);
     let folder = checked(&context, fields)?;
+    let folder = Folder { is_paused_by_hand: is_by_hand && folder.pause.is_some(), ..folder };
     change(&context, path, folder, context.caller.requester(request.key()?)).await
 }
 
@@ -95,7 +103,7 @@ pub fn checked(context: &Context, fields: Map<String, Value>) -> Result<Folder, 
 /// The settings of a folder.
 pub async fn set_on(context: &Context, path: &str) -> Result<Folder, Problem> {
     let known = context.engine.folders().await?.into_iter().find(|folder| folder.path == path);
-    Ok(known.map(|FolderInfo { pause, notify, .. }| Folder { pause, notify }).unwrap_or_default())
+    Ok(known.map(|FolderInfo { pause, notify, is_paused_by_hand, .. }| Folder { pause, notify, is_paused_by_hand }).unwrap_or_default())
 }
 
 /// `DELETE /folders/{path}`: deletes the settings. The jobs stay.
@@ -109,5 +117,5 @@ pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
 /// Every valid path is a folder, even if it has no jobs yet.
 async fn find(context: &Context, path: String) -> Result<FolderInfo, Problem> {
     let known = context.engine.folders().await?.into_iter().find(|folder| folder.path == path);
-    Ok(known.unwrap_or(FolderInfo { path, jobs: 0, pause: None, notify: Notify::default() }))
+    Ok(known.unwrap_or(FolderInfo { path, jobs: 0, pause: None, notify: Notify::default(), is_paused_by_hand: false }))
 }

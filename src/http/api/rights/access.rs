@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
+use crate::api::lookup;
 use crate::context::Context;
 use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::documents::settings::RULES_MAX;
+use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{AccessRule, Misfit};
 
@@ -29,13 +31,17 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// `PUT /access/{rule}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
-    let rule: AccessRule = json::read(request.object().await?, &context.present())?;
+    let mut fields = request.object().await?;
+    // Programs send a response back.
+    fields.retain(|name, _| name != "warnings" && name != "warning_details");
+    let rule: AccessRule = json::read(fields, &context.present())?;
     let name = request.path_value().to_owned();
     if !rule.name.is_empty() && !same(&rule.name, &name) {
         return Err(Misfit::value("name", format!("`{}`", rule.name), format!("`{name}`, as in the path")).into());
     }
     let rule = keep(&context, AccessRule { name: name.into(), ..rule }).await?;
-    reply::json(StatusCode::OK, &rule)
+    let warnings = lookup::warnings::of_grants(&context, &rule.grants).await.into_iter().collect();
+    reply::json(StatusCode::OK, &Warned { changed: rule, warnings })
 }
 
 /// `DELETE /access/{rule}`

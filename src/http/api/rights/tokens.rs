@@ -6,6 +6,7 @@ use hyper::StatusCode;
 use hyper::header::LOCATION;
 use rustix::rand::{GetRandomFlags, getrandom};
 
+use crate::api::lookup;
 use crate::auth::caller::{Caller, SESSION_MS};
 use crate::context::Context;
 use crate::message::json;
@@ -14,9 +15,10 @@ use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
+use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_model::rights::{actor, token};
-use chrono_flow_model::{Grant, Misfit, Role, Token, UnixMs, limits};
+use chrono_flow_model::{Code, Grant, Misfit, Role, Token, UnixMs, Warning, limits};
 
 pub const DAY_MS: i64 = 86_400_000;
 /// How long a token is valid by default, and at most.
@@ -46,20 +48,24 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 /// `POST /tokens`
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let NewToken { name, grants, expires_at } = json::read(request.object().await?, &context.present())?;
-    let (text, id, token) = make_named(&context, &name, grants, expires_at).await?;
+    let Named { text, id, token, warnings } = make_named(&context, &name, grants, expires_at).await?;
     let view = TokenView { token: Some(text), ..TokenView::new(id.clone(), token) };
-    let mut response = reply::json(StatusCode::CREATED, &view)?;
+    let mut response = reply::json(StatusCode::CREATED, &Warned { changed: view, warnings: warnings.into_iter().collect() })?;
     reply::set(&mut response, LOCATION, &format!("/tokens/{id}"));
     Ok(response)
 }
 
-/// Creates a token at a user's request. Returns its text, which is not stored, and its id.
-pub async fn make_named(
-    context: &Context,
-    name: &str,
-    grants: Vec<Grant>,
-    expires_at: Option<UnixMs>,
-) -> Result<(String, String, Token), Problem> {
+/// A new token.
+pub struct Named {
+    /// It is not stored.
+    pub text: String,
+    pub id: String,
+    pub token: Token,
+    pub warnings: Vec<Warning>,
+}
+
+/// Creates a token at a user's request.
+pub async fn make_named(context: &Context, name: &str, grants: Vec<Grant>, expires_at: Option<UnixMs>) -> Result<Named, Problem> {
     check_name(name)?;
     if actor::looks_like(name, actor::LOCAL) {
         let allowed = "a name that does not look like `local`, which stands for the user of the server";
@@ -77,9 +83,16 @@ pub async fn make_named(
     let (makers, maker_expires_at) = makers(context).await?;
     // Otherwise an admin's token could renew itself for ever.
     let is_admin = grants.iter().any(|grant| grant.role == Role::Admin);
+    let mut warnings = lookup::warnings::of_grants(context, &grants).await;
+    if is_admin && expires_at > maker_expires_at {
+        let text = format!("The token expires at {maker_expires_at}, with the token that creates it. An admin's token can't renew itself.");
+        let remedy = "Create it as the user of the server, or after signing in at the identity provider.";
+        warnings.push(Code::ExpiryCapped.warn(text, remedy).at("expires_at"));
+    }
     let expires_at = if is_admin { expires_at.min(maker_expires_at) } else { expires_at };
-    let requester = context.caller.requester(None);
-    make(context, Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) }, requester).await
+    let token = Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) };
+    let (text, id, token) = make(context, token, context.caller.requester(None)).await?;
+    Ok(Named { text, id, token, warnings })
 }
 
 /// The makers of a token that the caller creates, and when the caller's own token expires. The rights of identities have no end.

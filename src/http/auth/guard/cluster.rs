@@ -9,11 +9,13 @@ use chrono_flow_store::{JobFilter, StoreError};
 use super::checks::{EngineGuard, Outcome};
 
 /// The troubles that name or count the jobs or settings of any folder, or that help an attacker.
-const HIDDEN_FROM_TEAMS: [&str; 5] = ["settings_unreadable", "settings_missing", "jobs_unreadable", "secret_readable", "invitation_ends"];
+const HIDDEN_FROM_TEAMS: [&str; 6] =
+    ["database_not_encrypted", "settings_unreadable", "settings_missing", "jobs_unreadable", "secret_readable", "invitation_ends"];
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {
     pub is_ready: bool,
+    pub lacks_worker: bool,
     /// Empty for a caller without rights.
     pub troubles: Vec<Trouble>,
 }
@@ -44,10 +46,15 @@ impl EngineGuard {
         }
     }
 
-    pub fn readiness(&self) -> Readiness {
-        let cluster = self.cluster();
+    pub fn readiness(&self, needs_worker: bool) -> Readiness {
+        let mut cluster = self.cluster();
+        let no_worker = cluster.troubles.iter_mut().find(|trouble| trouble.code == "no_worker");
+        let lacks_worker = no_worker.is_some();
+        if let Some(trouble) = no_worker.filter(|_| needs_worker) {
+            trouble.blocks = Some("worker");
+        }
         let is_ready = cluster.is_ready();
-        Readiness { is_ready, troubles: self.caller.rights.somewhere().map(|_| cluster.troubles).unwrap_or_default() }
+        Readiness { is_ready, lacks_worker, troubles: self.caller.rights.somewhere().map(|_| cluster.troubles).unwrap_or_default() }
     }
 
     pub async fn measure(&self, jobs_max: usize) -> Measures {

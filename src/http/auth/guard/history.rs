@@ -13,6 +13,7 @@ use super::checks::EngineGuard;
 
 /// If rights and folder leave at most this many jobs, reads the history of each. Otherwise, reads the whole history.
 const JOBS_MAX: u32 = 200;
+const JOBS_OF_EMPTY_PAGE_MAX: u32 = 20_000;
 /// A scan stops early after this many rows, or after this time.
 const SCAN_ROWS_MAX: usize = 100_000;
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
@@ -41,8 +42,28 @@ impl StoreGuard {
 
     /// At most `limit` of the selected runs after `after`. If few runs match, it may stop before it has found that many.
     pub async fn scan(&self, selection: &RunSelection, after: Option<RunCursor>, limit: usize) -> Result<Scanned> {
+        let lists = self.lists(selection, JOBS_MAX).await?;
+        let scanned = self.scan_lists(selection, after, limit, &lists).await?;
+        // Programs of release 2 take an empty page for the end. So if only rights or the folder have emptied it, the list of each job is
+        // read.
+        let is_by_jobs = || RunSelection { folder: None, ..selection.clone() }.is_indexed();
+        if scanned.runs.is_empty() && scanned.end.is_some() && lists == [None] && is_by_jobs() {
+            let lists = self.lists(selection, JOBS_OF_EMPTY_PAGE_MAX).await?;
+            let rest = self.scan_lists(selection, scanned.end, limit, &lists).await?;
+            return Ok(Scanned { rows_read: scanned.rows_read + rest.rows_read, ..rest });
+        }
+        Ok(scanned)
+    }
+
+    async fn scan_lists(
+        &self,
+        selection: &RunSelection,
+        after: Option<RunCursor>,
+        limit: usize,
+        lists: &[Option<JobId>],
+    ) -> Result<Scanned> {
         let began = Instant::now();
-        let mut scan = Scan::new(&selection.filter, after, limit, &self.lists(selection).await?);
+        let mut scan = Scan::new(&selection.filter, after, limit, lists);
         let mut is_wanted = self.guard.wants(selection);
         while !scan.may_stop() || scan.rows_read() < SCAN_ROWS_MAX && began.elapsed() < SCAN_TIME_MAX {
             let reads: Vec<_> = scan.reads().into_iter().map(|read| self.read(&selection.filter, read)).collect();
@@ -141,14 +162,14 @@ impl StoreGuard {
     }
 
     /// The indexed lists that contain the selected runs: those of some jobs, or None for the whole history.
-    async fn lists(&self, selection: &RunSelection) -> Result<Vec<Option<JobId>>> {
+    async fn lists(&self, selection: &RunSelection, jobs_max: u32) -> Result<Vec<Option<JobId>>> {
         if let Some(job) = selection.filter.job {
             return Ok(if self.guard.selects(selection, job) { vec![Some(job)] } else { Vec::new() });
         }
         if self.guard.sees_all() && selection.folder.is_none() {
             return Ok(vec![None]);
         }
-        let own = self.guard.jobs(&JobFilter { folder: selection.folder.clone(), ..JobFilter::default() }, None, JOBS_MAX).await;
+        let own = self.guard.jobs(&JobFilter { folder: selection.folder.clone(), ..JobFilter::default() }, None, jobs_max).await;
         let own = own.map_err(|error| StoreError::Unavailable(error.to_string()))?;
         Ok(if own.has_more { vec![None] } else { own.jobs.iter().map(|job| Some(job.id)).collect() })
     }

@@ -19,7 +19,7 @@ use chrono_flow_api::documents::turns::{self, Obstacles};
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, JobChange};
-use chrono_flow_model::{AccessRule, JobId};
+use chrono_flow_model::{AccessRule, Folder, JobId};
 
 /// After this time, no further step begins. Proxies often give up after a minute.
 const APPLYING_MAX: Duration = Duration::from_secs(30);
@@ -73,7 +73,9 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
         CALENDAR => drop(set_calendar(context, step, false).await?),
         "folder" => {
             let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?);
-            context.engine.set_folder(path, folder, context.caller.requester(None)).await?;
+            let old = folders::set_on(context, &path).await?;
+            let old = if step.patch_beside_pause().is_some() { old } else { old.with_pause(folder.pause, false) };
+            context.engine.set_folder(path, Folder { notify: folder.notify, ..old }, context.caller.requester(None)).await?;
         }
         _ => return change_job(context, step).await.map(job_done),
     }

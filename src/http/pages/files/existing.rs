@@ -4,19 +4,25 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 
+use crate::api::lookup;
 use crate::api::targets;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use chrono_flow_api::documents::existing::{self, There};
 use chrono_flow_api::documents::fields::size;
-use chrono_flow_api::documents::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK};
+use chrono_flow_api::documents::import::release_2;
+use chrono_flow_api::documents::kinds::{CALENDAR, DELETED_LINKS, Kind, LOCK};
 use chrono_flow_api::documents::ties::linked_jobs;
 use chrono_flow_api::views::calendars::CalendarView;
-use chrono_flow_api::views::fields::{field, fields};
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::summaries::JobSummary;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::{Job, JobSpec, Role};
+
+/// The import of release 2 numbered jobs with the same name. This many numbers are tried.
+const OLD_NUMBERS_MAX: usize = 200;
 
 /// Whether the caller is an editor on all folders that it can see.
 pub fn sees_secrets(context: &Context) -> bool {
@@ -38,7 +44,9 @@ pub fn job(context: &Context, job: &Job) -> Value {
 pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -> bool) -> Result<Option<Vec<Value>>, Problem> {
     let (engine, has) = (&context.engine, |role| context.caller.check(role).is_ok());
     Ok(Some(match kind.key {
-        "folder" => engine.folders().await?.iter().filter(|folder| is_wanted(&folder.path)).map(|folder| json!(folder)).collect(),
+        "folder" => {
+            engine.folders().await?.into_iter().filter(|it| is_wanted(&it.path)).map(|it| json!(FolderListed::new(it, true))).collect()
+        }
         LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
         CALENDAR => engine.calendars().iter().filter(|it| is_wanted(&it.name)).map(|it| json!(CalendarView::new(it, None))).collect(),
         "target" if has(Role::Editor) => targets::views(context).iter().map(|target| json!(target)).collect(),
@@ -53,7 +61,8 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
     let (mut there, mut bytes) = (There::new(), 0);
     for kind in existing::kinds() {
         let (mut things, mut names) = (Vec::new(), HashSet::new());
-        for name in existing::names(documents, kind) {
+        let others = if kind.is_job() { other_jobs(context, documents).await } else { Vec::new() };
+        for name in existing::names(documents, kind).into_iter().chain(others.into_iter().map(Into::into)) {
             if !kind.is_job() {
                 names.insert(context.engine.folder_meant(&name).await);
             } else if let Some(found) = context.engine.job_named(&context.engine.job_meant(&name).await) {
@@ -78,7 +87,21 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
     Ok(there)
 }
 
-/// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only their edges and shards.
+/// The names of jobs that have no document, but matter for warnings: those from the import of release 2, and folders in grants.
+async fn other_jobs(context: &Context, documents: &[Document]) -> Vec<String> {
+    let mut names = Vec::new();
+    for old in HashSet::<String>::from_iter(documents.iter().flat_map(|document| release_2::old_names(&document.fields))) {
+        let numbered = (2..2 + OLD_NUMBERS_MAX).map(|number| format!("{old}-{number}"));
+        names.extend(numbered.filter(|name| context.engine.job_named(name).is_some()));
+        names.push(old);
+    }
+    for folder in Vec::from_iter(documents.iter().flat_map(existing::granted_folders)) {
+        names.extend(lookup::warnings::is_only_a_job(context, folder).await.then(|| folder.to_owned()));
+    }
+    names
+}
+
+/// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only their edges, shards and times.
 async fn add_flows(context: &Context, documents: &[Document], there: &mut There) {
     let (engine, kind, mut seen) = (&context.engine, Kind::job(), HashSet::new());
     let own = there.keys().filter(|(key, _)| *key == kind.key).map(|(_, name)| name.clone());
@@ -88,9 +111,18 @@ async fn add_flows(context: &Context, documents: &[Document], there: &mut There)
         let Some(named) = engine.job_named(&engine.job_meant(&name).await).filter(|job| !seen.contains(&job.id)) else { continue };
         let flow = engine.job_flow(named.id).steps.into_iter().filter_map(|step| step.job_id).chain([named.id]);
         for Job { id, spec, .. } in flow.filter(|id| seen.insert(*id)).filter_map(|id| engine.job(id)) {
-            let ties =
-                || json!({AFTER: spec.after, field!(JobSpec, fan_out): spec.fan_out, DELETED_LINKS: engine.deleted_links(id)}).into();
-            there.entry((kind.key, spec.name.to_string())).or_insert_with(ties);
+            let ties = || {
+                let JobSpec { after, fan_out, schedule, time_zone, calendar, when_closed, business_days, .. } = spec.clone();
+                let mut thing =
+                    json!(JobSpec { after, fan_out, schedule, time_zone, calendar, when_closed, business_days, ..JobSpec::default() });
+                thing[DELETED_LINKS] = json!(engine.deleted_links(id));
+                thing
+            };
+            if !there.contains_key(&(kind.key, spec.name.to_string())) {
+                let mut thing = ties();
+                thing[kind.key] = json!(spec.name);
+                existing::add(there, kind, thing);
+            }
         }
     }
 }

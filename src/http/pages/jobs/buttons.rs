@@ -83,7 +83,7 @@ fn pause(context: &Context, reason: Option<&str>, until: Option<&str>, zone: Opt
 
 async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Result<(), Problem> {
     let path = context.engine.folder_meant(&folder_path(path, "folder")?).await;
-    let folder = Folder { pause, ..folders::set_on(context, &path).await? };
+    let folder = Folder { is_paused_by_hand: pause.is_some(), pause, ..folders::set_on(context, &path).await? };
     Ok(context.engine.set_folder(path, folder, context.caller.requester(None)).await?)
 }
 

@@ -16,11 +16,12 @@ use crate::message::{job_json, json};
 use crate::pages::visit::Visit;
 use chrono_flow_api::documents::fields::cut;
 use chrono_flow_api::views::jobs::{Next, Preview};
+use chrono_flow_api::warnings::shell_of_shebang;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::input::fields::in_zone_of;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Job, JobId, JobRecord, JobSpec, Role};
+use chrono_flow_model::{Code, Job, JobId, JobRecord, JobSpec, Role, Warning};
 use chrono_flow_ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use chrono_flow_ui::{self as ui, Ahead, Clock, Draft, Wrong};
 
@@ -93,6 +94,7 @@ pub async fn save(context: Arc<Context>, request: Request) -> Answer {
     }
     let (revision, focus) = (typed.text("revision").parse().ok(), typed.press_row_button());
     let mut editing = Editing { visit, current, revision, view: view.unwrap_or(View::Form), typed, focus };
+    editing.obey_shebang();
     let refusal = match wanted {
         Some(view) => editing.switch(view).err(),
         None if editing.focus.is_some() => None,
@@ -131,6 +133,28 @@ impl<'a> Editing<'a> {
                 Err(mistakes) => (Input { mistakes, ..Input::default() }, None),
             },
         }
+    }
+
+    /// Fills in `shell` from a new `#!` line. An old one stays without effect, because the edit may be about another field.
+    fn obey_shebang(&mut self) {
+        let old = self.current.as_ref().and_then(|job| shell_of_shebang(job.spec.command.as_deref()?));
+        let is_silenced = self.typed.text("ignore_warnings").contains(Code::IgnoredShebang.name());
+        let is_open = self.typed.get("shell").is_some_and(|shell| shell.trim().is_empty()) && !is_silenced;
+        if let Some(shell) = shell_of_shebang(self.typed.text("command")).filter(|shell| is_open && Some(shell) != old.as_ref()) {
+            self.typed.set("shell", shell);
+        }
+    }
+
+    /// The warnings that the job would get. A new one may lack its name and its command so far.
+    fn warnings(&self, fields: &Map<String, Value>) -> Vec<Warning> {
+        let (context, mut fields) = (self.visit.context, fields.clone());
+        fields.entry("name").or_insert("new".into());
+        if !["exec", "http"].iter().any(|name| fields.contains_key(*name)) {
+            fields.entry("command").or_insert("true".into());
+        }
+        let Ok(spec) = job_json::parse(&fields, self.current.as_ref(), context.reading()) else { return Vec::new() };
+        let now = context.now_to_show();
+        lookup::warnings::of_job(context, &Job { id: JobId(0), revision: 1, created_at: now, updated_at: now, effective_from: now, spec })
     }
 
     /// Wrong values move to the other view too. Only input that has no place there prevents the switch.
@@ -258,6 +282,7 @@ impl<'a> Editing<'a> {
             document: &input.fields,
             mistakes: &mistakes,
             is_refused,
+            warnings: &self.warnings(&input.fields),
             offers: &offers,
             ahead: ahead.as_ref().ok().and_then(Option::as_ref),
             clock: &clock,

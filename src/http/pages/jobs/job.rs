@@ -82,6 +82,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         rule: context.engine.notification_rule(job.id),
         history,
         ties: ties(visit, job),
+        warnings: ahead.warnings.details,
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),

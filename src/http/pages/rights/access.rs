@@ -29,9 +29,18 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn show(context: &Arc<Context>, headers: &HeaderMap, folder: Option<String>, status: StatusCode, wrong: Option<&str>) -> Answer {
     context.engine.catch_up().await;
     let (rules, tokens) = (context.engine.access_rules().await?, context.engine.tokens());
+    let warnings = lookup::warnings::of_grants(context, &Vec::from_iter(rules.iter().flat_map(|rule| rule.grants.clone()))).await;
     let visit = Visit::of(context, headers);
     let provider = context.providers.name();
-    let page = AccessPage { rules: &rules, tokens: &tokens, folder: folder.as_deref(), provider, wrong, now: visit.clock.now() };
+    let page = AccessPage {
+        rules: &rules,
+        tokens: &tokens,
+        folder: folder.as_deref(),
+        provider,
+        wrong,
+        warnings: &warnings,
+        now: visit.clock.now(),
+    };
     visit.answer(status, "access", "Access", &ui::access(&page))
 }
 

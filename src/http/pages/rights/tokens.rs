@@ -15,7 +15,7 @@ use chrono_flow_model::rights::token;
 use chrono_flow_model::{Grant, Misfit};
 use chrono_flow_ui::{self as ui, TokensPage};
 
-const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[] };
+const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[], warnings: &[] };
 
 /// `GET /ui/tokens`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -46,17 +46,17 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     }
     match make(&context, form.text("name"), form.text("role"), form.text("folder"), form.text("days")).await {
         // Shown directly in the response, because the token must not appear in an address or in the history of the browser.
-        Ok(text) => show(&context, &request, StatusCode::OK, &TokensPage { made: Some(&text), ..NOTHING }),
+        Ok(made) => show(&context, &request, StatusCode::OK, &TokensPage { made: Some(&made.text), warnings: &made.warnings, ..NOTHING }),
         Err(problem) => show(&context, &request, problem.status, &TokensPage { wrong: Some(&problem.detail), ..NOTHING }),
     }
 }
 
-async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<String, Problem> {
+async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<tokens::Named, Problem> {
     let role = tokens::role(role)?;
     let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
     let wrong = |_| Misfit::value("days", format!("`{days}`"), "a number of days");
     let days: Option<u16> = (!days.is_empty()).then(|| days.parse().map_err(wrong)).transpose()?;
     let now = context.engine.checked_now().await?;
     let expires_at = days.map(|days| now + i64::from(days) * DAY_MS);
-    tokens::make_named(context, name, vec![Grant { role, folder }], expires_at).await.map(|(text, ..)| text)
+    tokens::make_named(context, name, vec![Grant { role, folder }], expires_at).await
 }

@@ -15,6 +15,7 @@ use super::{frame, yaml};
 
 /// After this many invalid documents, the input is taken for something else than documents.
 const BROKEN_MAX: usize = 1_000;
+const EMPTY_IMPORT: &str = "an input of the import that wrote this had no jobs. If that is right, delete this mark";
 
 /// A position in a file.
 #[derive(Clone, PartialEq, Debug)]
@@ -65,6 +66,8 @@ pub struct Documents {
     pub broken: Vec<(Place, String)>,
     /// Valid YAML that its author has probably not meant.
     pub warnings: Vec<(Place, String)>,
+    /// Files and imports without documents, with the reason. Their jobs may be missing by accident, so nothing may be pruned.
+    pub gaps: Vec<(Place, String)>,
     budget: Budget,
     /// A limit is reached, and `broken` says so.
     is_full: bool,
@@ -106,14 +109,25 @@ impl Documents {
 
     /// Adds the documents in a text. A text without any is an error.
     pub fn add(&mut self, file: &str, text: &(impl AsText + ?Sized)) {
+        let gaps = self.gaps.len();
+        self.add_or_note_gap(file, text);
+        for (place, why) in self.gaps.split_off(gaps) {
+            self.refuse(place, why);
+        }
+    }
+
+    /// Adds the documents in one of several texts. A text without any is a gap.
+    pub fn add_or_note_gap(&mut self, file: &str, text: &(impl AsText + ?Sized)) {
         let (text, mut place, broken) = (text.as_text(), Place::of_file(file), self.broken.len());
         frame::split(&text, |line, piece| match piece {
             _ if self.is_full => {}
             Ok(piece) => self.add_piece(&text, piece, line, &mut place),
             Err(why) => self.refuse(Place { line, number: 0, ..place.clone() }, why),
         });
-        if place.number == 0 && self.broken.len() == broken && !self.is_full {
-            self.refuse(place, "it contains no documents".to_owned());
+        if let Some(index) = text.lines().position(|line| line.trim_end() == frame::EMPTY) {
+            self.gaps.push((Place { line: index + 1, number: 0, ..place }, EMPTY_IMPORT.to_owned()));
+        } else if place.number == 0 && self.broken.len() == broken && !self.is_full {
+            self.gaps.push((place, "it contains no documents".to_owned()));
         }
     }
 
@@ -168,6 +182,7 @@ impl Documents {
         match value {
             _ if self.read.len() >= ITEMS_MAX => self.give_up(place, &format!("there are more than {ITEMS_MAX} documents")),
             Value::Object(fields) if fields.contains_key(frame::FAILED_KEY) => self.refuse(place, frame::failed("object")),
+            Value::Object(fields) if fields.contains_key(frame::EMPTY_KEY) => self.gaps.push((place, EMPTY_IMPORT.to_owned())),
             Value::Object(fields) => self.read.push(Document { place, fields, lines }),
             other => {
                 let found = form::kind(&other);

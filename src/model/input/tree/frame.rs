@@ -10,12 +10,16 @@ pub const FAILED: &str = "# Chrono-Flow documents: some are missing, because the
 /// JSON has no comments, so a failed import adds an object with this key.
 pub const FAILED_KEY: &str = "import_failed";
 
-/// Puts YAML documents between the two comments.
-pub fn around(documents: &str, has_failed: bool) -> String {
-    match has_failed {
-        true => format!("{START}\n{FAILED}\n{documents}{END}\n"),
-        false if documents.is_empty() => String::new(),
-        false => format!("{START}\n{documents}{END}\n"),
+/// The marks of an import whose input had no jobs. That is no error, but the command before the import may have failed.
+pub const EMPTY: &str = "# Chrono-Flow documents: some may be missing, because an input of the import had no jobs";
+pub const EMPTY_KEY: &str = "import_empty";
+
+/// Puts YAML documents between the two comments. `mark` is [`FAILED`] or [`EMPTY`].
+pub fn around(documents: &str, mark: Option<&str>) -> String {
+    match mark {
+        Some(mark) => format!("{START}\n{mark}\n{documents}{END}\n"),
+        None if documents.is_empty() => String::new(),
+        None => format!("{START}\n{documents}{END}\n"),
     }
 }
 

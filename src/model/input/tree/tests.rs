@@ -182,7 +182,7 @@ fn limits_are_named() {
 #[test]
 fn output_that_is_cut_off_anywhere_is_noticed_and_its_last_document_is_not_read() {
     let (whole, jobs) =
-        (frame::around("a: rm -r /tmp/a\n---\nb: rm -r /tmp/b\n", false), json!([{"a": "rm -r /tmp/a"}, {"b": "rm -r /tmp/b"}]));
+        (frame::around("a: rm -r /tmp/a\n---\nb: rm -r /tmp/b\n", None), json!([{"a": "rm -r /tmp/a"}, {"b": "rm -r /tmp/b"}]));
     for length in 0..whole.trim_end().len() {
         let cut = read(&whole[..length]);
         assert!(!cut.broken.is_empty() && jobs.as_array().unwrap().starts_with(values(&cut).as_array().unwrap()), "{length}");
@@ -190,7 +190,7 @@ fn output_that_is_cut_off_anywhere_is_noticed_and_its_last_document_is_not_read(
     }
     let joined = read(&format!("{whole}{whole}---\nc: 1\n"));
     assert_eq!((joined.read.len(), errors(&joined)), (5, Vec::new()));
-    for failed in [frame::around("a: 1\n", true), format!("[{{\"a\": 1}}, {{\"{}\": \"\"}}]", frame::FAILED_KEY)] {
+    for failed in [frame::around("a: 1\n", Some(frame::FAILED)), format!("[{{\"a\": 1}}, {{\"{}\": \"\"}}]", frame::FAILED_KEY)] {
         assert!(values(&read(&failed)) == json!([{"a": 1}]) && errors(&read(&failed))[0].contains("the import that wrote this has failed"));
     }
 }
@@ -200,7 +200,7 @@ fn assert_reads_back(document: &Map<String, Value>) {
     let whole = Value::Object(document.clone());
     for text in [write::yaml(document), visible_json(&format!("{whole:#}\n")).into_owned()] {
         assert!(!text.contains(|c| c != '\n' && is_deceptive(c)), "{text:?}");
-        let documents = read(&frame::around(&format!("a: 1\n---\n{text}---\n{text}"), false));
+        let documents = read(&frame::around(&format!("a: 1\n---\n{text}---\n{text}"), None));
         assert_eq!((values(&documents), errors(&documents)), (json!([{"a": 1}, whole, whole]), Vec::new()), "{text}");
     }
 }

@@ -41,7 +41,7 @@ impl Serialize for Quoted<'_> {
 
 fn is_safe(text: &str, document: &Map<String, Value>) -> bool {
     let mut documents = Documents::default();
-    documents.add("", &frame::around(text, false));
+    documents.add("", &frame::around(text, None));
     let is_same = matches!(documents.read.as_slice(), [only] if only.fields == *document);
     is_same && documents.broken.is_empty() && !text.contains(|c| c != '\n' && is_deceptive(c))
 }

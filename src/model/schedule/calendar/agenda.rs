@@ -7,7 +7,7 @@ use crate::limits::MOVES_WAITING_MAX;
 use crate::schedule::fires::JobFires;
 use crate::schedule::zone::Zone;
 use crate::testing::mutation::{self, Mutation};
-use crate::{CalendarRevision, Job, JobId, Marks, Move, UnixMs, WhenClosed};
+use crate::{CalendarRevision, Date, Job, JobId, Marks, Move, UnixMs, WhenClosed};
 
 use super::rule::{Rule, Verdict};
 
@@ -15,6 +15,11 @@ use super::rule::{Rule, Verdict};
 const SEARCHED_MAX: usize = 16;
 /// The search for the first run passes this many stretches. Each closed day is one.
 const STRETCHES_MAX: usize = 64;
+/// The search for a missed working day covers this many months, and ends well before the calendar does.
+const MONTHS_CHECKED: usize = 24;
+const YEAR_MAX: i16 = 9_000;
+/// With this many `business_days`, the schedule is meant to choose among them, as for the Monday among the first five.
+const RANGE_DAYS_MIN: usize = 5;
 
 #[derive(Clone, Debug)]
 pub struct Agenda {
@@ -57,6 +62,23 @@ impl Agenda {
 
     pub fn marks(&self) -> &Marks {
         &self.marks
+    }
+
+    /// The first day of `business_days` on which the schedule is not due, although it is due in that month.
+    #[doc(hidden)]
+    pub fn first_missed_day(&self, after: UnixMs) -> Option<Date> {
+        let rule = self.rule.as_ref().filter(|rule| !rule.business_days.is_empty())?;
+        let is_due = |from: Date, until: Date| self.fires.next_after(rule.start_of(from) - 1).is_some_and(|at| at < rule.start_of(until));
+        let next_month = |date: Date| Date::of(date.civil().last_of_month()).plus(1);
+        let first = Date::of(rule.date(self.fires.next_after(after)?).civil().first_of_month());
+        let is_coming = |date: Date| rule.start_of(date) > after && rule.start_of(date) >= *rule.life.start();
+        let months = std::iter::successors(Some((first, next_month(first))), |(_, end)| Some((*end, next_month(*end))));
+        let months = months.take_while(|(_, end)| end.civil().year() < YEAR_MAX && rule.start_of(*end) - 1 <= *rule.life.end());
+        months.take(MONTHS_CHECKED).filter(|(start, end)| is_due(*start, *end)).find_map(|(start, end)| {
+            let listed = (start.0..end.0).map(Date).filter(|date| is_coming(*date) && rule.has_fires_on(*date));
+            let (met, missed): (Vec<Date>, Vec<Date>) = listed.partition(|date| is_due(*date, date.plus(1)));
+            missed.first().copied().filter(|_| met.is_empty() && is_coming(start) || rule.business_days.len() < RANGE_DAYS_MIN)
+        })
     }
 
     pub fn without_skips(mut self) -> Agenda {

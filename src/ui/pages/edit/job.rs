@@ -9,7 +9,8 @@ use serde_json::{Map, Value};
 use strum::VariantArray;
 
 use crate::time::Clock;
-use crate::widgets::{icon, prose};
+use crate::widgets::{icon, prose, warnings};
+use chrono_flow_model::Warning;
 use chrono_flow_model::text::deceives_after;
 use chrono_flow_model::variants::variants;
 
@@ -38,6 +39,7 @@ const FOLDS: &[(&str, &[&str])] = &[
     ("Resources", &["memory_max_bytes", "cpu_max", "processes_max", "max_output_bytes"]),
     ("Lost workers", &["on_worker_lost", "lost_after_s"]),
     ("Description, labels, dates", &["description", "labels", "starts_at", "ends_at", "is_enabled"]),
+    ("Warnings", &["ignore_warnings"]),
 ];
 const EXAMPLE: &str = "name: billing/invoices\nschedule: 30 2 * * *\ntime_zone: Europe/Berlin\ncommand: invoices send\ntimeout_s: 10 min";
 /// The numbers beside the YAML reach this far beyond its end, for lines that the user adds.
@@ -81,6 +83,7 @@ pub struct JobForm<'a> {
     pub mistakes: &'a [Mistake],
     /// The user has asked for something that the mistakes prevent, so they are also listed on top.
     pub is_refused: bool,
+    pub warnings: &'a [Warning],
     pub offers: &'a Offers,
     pub ahead: Option<&'a Ahead>,
     /// Has the zone of the job.
@@ -98,6 +101,8 @@ impl JobForm<'_> {
 pub fn job_form(page: &JobForm) -> Markup {
     let controls = page.controls();
     let back = page.job.map_or("/ui/jobs".to_owned(), |(id, _)| format!("/ui/jobs/{id}"));
+    let is_of_action = |warning: &Warning| warning.field.as_ref().is_some_and(|path| WHAT.options.iter().any(|option| option.has(path)));
+    let (of_action, others): (Vec<_>, Vec<_>) = page.warnings.iter().cloned().partition(|it| page.view == View::Form && is_of_action(it));
     // A server of an earlier release would drop the rows, but it refuses `view`.
     let action = format!("/ui/save?view={}{}", page.view.name(), page.job.map(|(id, _)| format!("&id={id}")).unwrap_or_default());
     html! {
@@ -120,7 +125,8 @@ pub fn job_form(page: &JobForm) -> Markup {
                     @if page.typed.iter().any(|(_, text)| has_hidden_characters(text)) {
                         div.notice.skipped { (icon("skipped")) p { "This job has invisible characters. The view “YAML” shows them." } }
                     }
-                    @if page.view == View::Form { (form_view(&controls, page.ahead)) } @else { (yaml_view(&controls)) }
+                    @if page.view == View::Form { (form_view(&controls, page.ahead, &of_action)) } @else { (yaml_view(&controls)) }
+                    div data-preview="warnings" aria-live="polite" { (warnings(&others)) }
                     p.actions {
                         button.primary { "Save" }
                         a.button.cancel href=(back) { "Cancel" }
@@ -142,7 +148,7 @@ fn has_hidden_characters(text: &str) -> bool {
     text.char_indices().any(|(at, c)| deceives_after(text[..at].chars().next_back(), c))
 }
 
-fn form_view(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
+fn form_view(controls: &Controls, ahead: Option<&Ahead>, of_action: &[Warning]) -> Markup {
     let at = |path: &str| controls.fields(&controls.at(&[path]));
     let is_first = |field: &Field| {
         FIRST.contains(&field.path.as_str()) || [WHEN, WHAT].iter().flat_map(|choice| choice.options).any(|option| option.has(&field.path))
@@ -161,7 +167,14 @@ fn form_view(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
                 p.meaning data-preview="meaning" { @if let Some(ahead) = ahead { (prose(ahead.in_words.as_deref().unwrap_or_default())) } }
             }
         }
-        section.part { h2 #h-what { "What" } div.either { (radios(controls, &WHAT)) (alternatives(controls, &WHAT)) } }
+        section.part {
+            h2 #h-what { "What" }
+            div.either {
+                (radios(controls, &WHAT))
+                (alternatives(controls, &WHAT))
+                div data-preview="action-warnings" aria-live="polite" { (warnings(of_action)) }
+            }
+        }
         section.part { h2 { "Where" } div { (at("worker_selector")) } }
         section.part { h2 { "Who is told" } div { (at(TARGETS)) } }
         @for (title, paths) in FOLDS {
@@ -271,6 +284,7 @@ mod tests {
             document,
             mistakes: &[],
             is_refused: false,
+            warnings: &[],
             offers: &Offers::default(),
             ahead: None,
             clock: &clock,

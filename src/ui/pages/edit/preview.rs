@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::pages::coming::{self, Exception};
 use crate::time::Clock;
-use crate::widgets::{plural, prose, schedule_warning};
+use crate::widgets::{plural, prose};
 use chrono_flow_api::views::jobs::plan::Plan;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::runs::ending::capital;
@@ -43,7 +43,6 @@ pub fn panel(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
             @match (ahead, wrong, once) {
                 (Some(ahead), ..) => {
                     p.lead { b { (prose(ahead.in_words.as_deref().unwrap_or_default())) } }
-                    (schedule_warning(text("schedule")))
                     @if ahead.next.is_empty() { p { "No run is due." } }
                     @if !ahead.next.is_empty() || !ahead.exceptions.is_empty() {
                         h3 { "Next runs " span.muted { (ahead.clock.zone_words()) } }

@@ -4,6 +4,8 @@ use maud::{Markup, html};
 use serde_json::{Map, Value};
 
 use crate::time::Clock;
+use crate::widgets::warnings;
+use chrono_flow_api::warnings::times::foreign;
 use chrono_flow_model::input::fields::in_zone_of;
 use chrono_flow_model::{JobSpec, UnixMs};
 
@@ -42,7 +44,7 @@ pub fn edit(draft: &Draft) -> Markup {
 pub fn preview(draft: &Draft) -> Markup {
     show(draft, |page| {
         let controls = page.controls();
-        html! { main { (controls.fields(&controls.at(&["schedule", "time_zone"]))) (panel(&controls, page.ahead)) } }
+        html! { main { (controls.fields(&controls.at(&["schedule", "time_zone"]))) (panel(&controls, page.ahead)) (warnings(page.warnings)) } }
     })
 }
 
@@ -64,6 +66,7 @@ fn show(draft: &Draft, markup: impl FnOnce(&JobForm) -> Markup) -> Markup {
         document: draft.fields,
         mistakes: mistakes.as_slice(),
         is_refused: true,
+        warnings: draft.fields.get("schedule").and_then(Value::as_str).and_then(foreign).as_slice(),
         offers: &Offers::default(),
         ahead: draft.ahead,
         clock: &Clock::new(now, present.time_zone().iana_name().unwrap_or("UTC")),

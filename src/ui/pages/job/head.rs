@@ -7,7 +7,8 @@ use crate::pages::coming::Exception;
 use crate::pages::flow::after;
 use crate::pages::occurrences;
 use crate::time::Clock;
-use crate::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
+use crate::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, state, warnings};
+use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
@@ -46,6 +47,7 @@ pub struct JobPage<'a> {
     /// The job has no runs, and those up to this time were deleted.
     pub deleted_up_to: Option<UnixMs>,
     pub ties: Ties,
+    pub warnings: Vec<Warning>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -94,7 +96,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                 }
             }
         }
-        (schedule_warning(spec.schedule.as_deref()))
+        (warnings(&page.warnings))
         (page.ties.warning())
         div data-live="undone" {
             @if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) { (occurrences::notice(it, None, clock)) }

@@ -73,6 +73,7 @@ fn widget(path: &str, schema: &Value) -> Widget {
         () if path == "after" => Widget::Links(Some("on")),
         () if path == "needs" => Widget::Links(Some("within_s")),
         () if path == "locks" => Widget::Links(None),
+        () if path == "ignore_warnings" => Widget::Lines,
         () if !form::choices(schema).is_empty() || form::takes(schema, "boolean") => Widget::Choice,
         () if is_number(schema) => Widget::Number(Unit::of_field(path)),
         () if schema["format"] == "date-time" => Widget::Time,

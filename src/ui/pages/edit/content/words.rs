@@ -65,6 +65,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("memory_max_bytes", "Memory", "No limit", "Such as `512 MB`. A run that needs more is killed."),
     ("cpu_max", "Processor cores", "No limit", "Such as `0.5`."),
     ("processes_max", "Processes and threads", "No limit", ""),
+    ("ignore_warnings", "Warnings to ignore", "", "One code on each line, such as `pipe_hides_failure`."),
     ("max_output_bytes", "Output to keep", "", "Half from the start, half from the end."),
     ("on_worker_lost", "If its worker does not respond", "", ""),
     ("lost_after_s", "Give up on the run after", "", "Then it counts as lost."),

@@ -1,0 +1,34 @@
+//! Finds likely mistakes in valid jobs and settings. The API, the pages, the plan of `apply` and `check` all ask here. Pure.
+//!
+//! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
+//! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
+//!
+//! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
+
+mod action;
+mod passwords;
+mod script;
+pub mod settings;
+mod ties;
+pub mod times;
+
+use chrono_flow_model::{Job, UnixMs, Warning};
+
+pub use action::{carriage_return, reads_clock, shell_of_shebang};
+pub use ties::Around;
+
+/// All warnings about a job that it does not silence.
+pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
+    let spec = &job.spec;
+    // Most jobs need no agenda, and a plan can have very many.
+    let has_days = spec.calendar.is_some() || !spec.business_days.is_empty();
+    let agenda = has_days.then(|| around.agenda(job)).flatten();
+    let mut all = action::warnings(spec);
+    all.extend(times::of_schedule(job, agenda.as_ref(), now));
+    all.extend(times::catch_up_defeated(job, now));
+    all.extend(ties::old_successes(spec, around, now));
+    all.extend(ties::needs_itself(spec, around));
+    all.extend(ties::excluding_edges(spec, around));
+    all.retain(|warning| !warning.is_among(&spec.ignore_warnings));
+    all
+}

@@ -1,0 +1,37 @@
+//! The warnings about jobs and grants, by the objects that the caller sees.
+
+use crate::context::Context;
+use chrono_flow_api::warnings::{self, Around, settings};
+use chrono_flow_model::schedule::Agenda;
+use chrono_flow_model::{Grant, Job, Warning};
+use chrono_flow_store::JobFilter;
+
+struct Seen<'a>(&'a Context);
+
+impl Around for Seen<'_> {
+    fn job(&self, name: &str) -> Option<Job> {
+        self.0.engine.job_named(name)
+    }
+
+    fn agenda(&self, job: &Job) -> Option<Agenda> {
+        self.0.engine.agenda(job, None)
+    }
+}
+
+pub fn of_job(context: &Context, job: &Job) -> Vec<Warning> {
+    warnings::of_job(job, &Seen(context), context.now_to_show())
+}
+
+pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {
+    let mut found = Vec::new();
+    for folder in Vec::from_iter(grants.iter().filter_map(|grant| grant.folder.as_deref())) {
+        found.extend(is_only_a_job(context, folder).await.then(|| settings::grant_on_job(folder)));
+    }
+    found
+}
+
+/// Whether a job has this name, and no job is in a folder of this name.
+pub async fn is_only_a_job(context: &Context, path: &str) -> bool {
+    let within = JobFilter { folder: Some(path.to_owned()), ..JobFilter::default() };
+    context.engine.job_named(path).is_some() && context.engine.jobs(&within, None, 1).await.is_ok_and(|page| page.total == 0)
+}

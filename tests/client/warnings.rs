@@ -1,0 +1,125 @@
+//! The warnings about likely mistakes are the same in the API, the client, the plan, the pages and `check`.
+
+use serde_json::{Value, json};
+
+use chrono_flow_model::Code;
+
+use crate::flows::has;
+use crate::teams::Teams;
+
+const OTHERS: &str = "
+- {name: import, schedule: 0 3 * * *, command: x}
+- {name: load, after: [import], command: x}
+- {name: monthly, schedule: 0 3 * * *, business_days: [1], command: x}
+";
+
+/// Each code with the fields that cause it, and those that its remedy asks for.
+fn cases() -> Value {
+    let failure = |job: &str| json!({"job": job, "on": "failure"});
+    let request = |headers: Value| json!({"url": "http://a.example", "headers": headers});
+    json!([
+        ["ignored_shebang", {"command": "#!/bin/bash -e\nfalse"}, {"shell": "/bin/bash -e"}],
+        ["pipe_hides_failure", {"command": "pg_dump a | gzip"}, {"shell": "/bin/bash -o pipefail"}],
+        ["password_in_command", {"command": "PGPASSWORD=a pg_dump"}, {"command": "pg_dump", "env": {"PGPASSWORD": {"secret": "db"}}}],
+        ["carriage_return", {"command": "a\r\n"}, {"command": "a\n"}],
+        ["secret_as_text", {"http": request(json!({"A": "{secret: a}"}))}, {"http": request(json!({"A": {"secret": "a"}}))}],
+        ["proxy_unused", {"http": request(json!({})), "env": {"HTTPS_PROXY": "a:1"}}, {"env": {"http_proxy": "a:1"}}],
+        ["foreign_schedule", {"command": "x", "schedule": "0 12 * * ? *"}, {"schedule": "0 12 * * *"}],
+        ["business_day_missed", {"command": "x", "schedule": "0 18 L * *", "business_days": [-1]}, {"schedule": "0 18 * 3,6,9,12 *"}],
+        ["business_day_missed", {"command": "x", "schedule": "0 9 1-5,31 * *", "business_days": [1, -1]}, {"schedule": "0 9 * * 1-5"}],
+        ["business_day_missed", {"command": "x", "schedule": "0 9 * * 1", "business_days": [1, 2]}, {"business_days": [1, 2, 3, 4, 5]}],
+        ["no_coming_run", {"command": "x", "schedule": "0 9 * * SUN", "business_days": [1]}, {"schedule": "0 9 * * *"}],
+        ["catch_up_defeated", {"command": "x", "schedule": "@hourly", "catch_up": "all", "overlap": "replace"}, {"overlap": "skip"}],
+        ["catch_up_defeated", {"command": "x", "schedule": "@hourly", "catch_up": "all", "overlap": "queue_all", "queue_max": 5}, {"queue_max": 24}],
+        ["needs_old_success", {"command": "x", "needs": [{"job": "import", "within_s": 86_400}]}, {"needs": [{"job": "import"}]}],
+        ["needs_old_success", {"command": "x", "needs": [{"job": "load", "within_s": 90_000}]}, {"needs": [{"job": "monthly", "within_s": 90_000}]}],
+        ["needs_itself", {"command": "x", "after": ["load"], "needs": [{"job": "import"}]}, {"needs": [{"job": "monthly"}]}],
+        ["secret_as_text", {"command": "x", "env": {"A": "{secret: a}"}}, {"env": {"A": {"secret": "a"}}}],
+        ["edges_exclude", {"command": "x", "after": [failure("import"), failure("load")]}, {"after": ["import", failure("load")]}],
+    ])
+}
+
+#[test]
+fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence() {
+    let teams = Teams::start();
+    let (admin, api) = (teams.admin(), teams.server.api());
+    assert_eq!(admin.shell.run_with_input(&["apply", "-f", "-"], OTHERS).err, "");
+    for case in cases().as_array().unwrap() {
+        let (code, mut job) = (case[0].as_str().unwrap(), case[1].clone());
+        job["name"] = json!("a");
+        let created = api.create(job.clone());
+        let [warning] = &created["warning_details"].as_array().unwrap_or_else(|| panic!("{code}"))[..] else { panic!("{created}") };
+        let sentence = format!("{} {} [{code}]", warning["text"].as_str().unwrap(), warning["remedy"].as_str().unwrap());
+        assert_eq!(created["warnings"], json!([sentence]));
+        let said = |job: &Value| {
+            let (files, page) = (format!("{OTHERS}---\n{job}"), format!("/ui/jobs/{}", created["id"]));
+            let planned = admin.shell.run_with_input(&["apply", "-f", "-"], &files);
+            assert_eq!(planned.code, 0, "{}", planned.err);
+            let checked = admin.shell.run_with_input(&["check", "-f", "-", "--strict"], &files);
+            let texts =
+                [planned.err, checked.out, admin.shell.run(&["job", "show", "a"]).err, admin.shell.run(&["job", "resume", "a"]).err];
+            let pasted = form_urlencoded::Serializer::new(String::new()).extend_pairs([("format", "documents"), ("text", &files)]).finish();
+            let pages = [admin.get(&page), admin.get(&format!("{page}/edit")), admin.form("/ui/import", &pasted)];
+            let found =
+                texts.iter().map(|text| text.contains(&sentence)).chain(pages.iter().map(|it| it.text.contains(&format!("[{code}]"))));
+            found.chain([checked.code == 1]).collect::<Vec<bool>>()
+        };
+        assert_eq!(said(&job), [true; 8], "{sentence}");
+        for change in [json!({"ignore_warnings": [code]}), case[2].clone()] {
+            let mut changed = job.clone();
+            changed.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+            assert_eq!(said(&changed), [false; 8], "{changed}");
+        }
+        api.delete(&api.get("/jobs/by-name/a").json());
+    }
+    has(&admin.shell.fails(1, &["job", "create", "b", "--command", "x", "--ignore-warning", "pipes"]), &["pipe_hides_failure"]);
+}
+
+#[test]
+fn a_backfill_that_reads_the_clock_is_warned_of_unless_its_job_says_otherwise() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    shell.ok(&["job", "create", "a", "--schedule", "@daily", "--command", "load $(date +%F)"]);
+    let is_warned = || shell.run(&["job", "backfill", "a", "--from", "3d", "--dry-run"]).err.contains("[backfill_reads_clock]");
+    assert!(is_warned());
+    shell.ok(&["job", "edit", "a", "--ignore-warning", "backfill_reads_clock"]);
+    assert!(!is_warned());
+}
+
+#[test]
+fn a_grant_on_a_job_and_a_check_for_all_teams_are_warned_of() {
+    let teams = Teams::start();
+    let (admin, shell) = (teams.admin(), teams.admin().shell);
+    for name in ["support/resend", "both", "both/inner"] {
+        shell.ok(&["job", "create", name, "--command", "true"]);
+    }
+    for (folder, is_job) in [("support/resend", true), ("support", false), ("both", false), ("later", false)] {
+        let rule = format!("{{access: r, group: g, grants: [{{role: viewer, folder: {folder}}}]}}");
+        let texts = [
+            shell.run(&["token", "create", "t", "--role", "operator", "--folder", folder]).err,
+            shell.run_with_input(&["apply", "-f", "-", "--dry-run"], &rule).err,
+            shell.run(&["access", "set", "r", "--group", "g", "--role", "viewer", "--folder", folder]).err,
+            admin.get("/ui/access").text,
+            admin.form("/ui/tokens", &format!("name=t&role=viewer&folder={folder}")).text,
+            admin.form("/ui/import", &format!("format=documents&text={rule}")).text,
+        ];
+        assert_eq!(texts.map(|text| text.contains("[grant_on_job]")), [is_job; 6], "{folder}");
+    }
+    for (folders, is_shared) in [("", true), ("a,b/c", true), ("a,a/b", false)] {
+        let target = json!({"target": "t", "kind": "healthchecks", "url": "https://a.example", "folders": Vec::from_iter(folders.split_terminator(','))});
+        let texts = [
+            shell.run_with_input(&["check", "-f", "-"], &target.to_string()).out,
+            shell.run_with_input(&["apply", "-f", "-"], &target.to_string()).err,
+            admin.send("PUT", "/targets/t", json!({"kind": "healthchecks", "url": "***", "folders": target["folders"]})).text,
+            admin.get("/ui/targets?target=t").text,
+        ];
+        assert_eq!(texts.map(|text| text.contains("[shared_check]")), [is_shared; 4], "{folders}");
+    }
+}
+
+#[test]
+fn the_manual_has_every_code() {
+    let page = include_str!("../../docs/warnings.md");
+    let listed: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    assert_eq!(listed, Vec::from_iter(Code::all().map(Code::name)));
+}
