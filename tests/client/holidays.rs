@@ -164,7 +164,7 @@ fn working_days_are_not_closed_in_silence() {
     ];
     let (calendar, notes) = import(&shell, ics("", &events), "--dry-run");
     assert_eq!(calendar["closed"], json!({"2027-01-06": "kings", "2027-10-28": "eve"}));
-    has(&notes, &["half days. --except leaves them out: `eve`", "regions. --except leaves them out: `kings`"]);
+    has(&notes, &["half days: `eve`", "regions: `kings`"]);
     let year: String = (0..365).map(|day| format!("{},{},\n", date(2027, 1, 1) + day.days(), if day == 0 { 2 } else { 0 })).collect();
     has(&import(&shell, &year, "").1, &["error: ", "nearly every day", "--only"]);
     assert_eq!(import(&shell, &year, "--dry-run --only ,2,").0["closed"], json!({"2027-01-01": ""}));
@@ -231,4 +231,77 @@ fn every_way_to_save_holidays_gives_the_same_calendar() {
         Ok(())
     });
     result.unwrap();
+}
+
+#[test]
+fn mixed_groups_and_implausible_years_are_shown_and_warned_of_last() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let event = |day: i32| {
+        let kind = if day < 3 { "Federal Holiday" } else { "State Observance" };
+        format!("day {day}|DTSTART:{}|DESCRIPTION:{kind} - On day {day}, people rest.", (date(2060, 3, 1) + day.days()).strftime("%Y%m%d"))
+    };
+    let file = ics("", &Vec::from_iter((0..35).map(event)));
+    let (calendar, said) = import(&shell, &file, "--strict");
+    has(&said, &["2060: 25.", "32 --group 'description=State Observance'", "3 --group 'description=Federal Holiday'", "[mixed_groups]"]);
+    assert!(calendar.is_null() && shell.json(&["calendar", "list"]) == json!([]));
+    assert!(import(&shell, &file, "").1.ends_with("[implausible_year]\n"));
+    let path = place.path("feed.ics");
+    std::fs::write(&path, &file).unwrap();
+    let again = ["calendar", "import", "c", path.to_str().unwrap(), "--group", "Federal Holiday", "--strict"];
+    has(&shell.fails(1, &again), &["already closes 32 days", "--replace"]);
+    has(&import(&shell, "2019-12-25", "--dry-run").1, &["no holidays for this year"]);
+    for flags in [["--group", "federal holiday"], ["--except-group", "description=State Observance"]] {
+        let calendar = shell.json(&[&["calendar", "import", "c", path.to_str().unwrap(), "--strict", "--replace"], &flags[..]].concat());
+        assert_eq!(calendar["closed"].as_object().unwrap().len(), 3);
+    }
+    has(&import(&shell, &file, "--except-group State").1, &["error: ", "no group and no cell `State`"]);
+    let marked = ics("", &["Neujahr|DTSTART:20270101|DESCRIPTION:Ein Feiertag in Europa.", "Fasching [frei?]|DTSTART:20270208"]);
+    let said = import(&shell, marked, "--dry-run").1;
+    assert!(said.contains("--group 'mark=frei?'") && said.contains("[mixed_groups]") && !said.contains("regions"), "{said}");
+}
+
+#[test]
+fn flags_choose_columns_whole_cells_and_the_encoding() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let closed = |file: &[u8], flags: &str| import(&shell, file, &format!("--dry-run {flags}")).0["closed"].clone();
+    let regions = "Date,Name,Remark,State\n2027-08-02,Picnic Day,,nt\n2027-03-01,Labour Day,Government offices close,wa\n";
+    has(&import(&shell, regions, "--dry-run --only nt").1, &["inside a longer one: `Labour Day`"]);
+    for flags in ["--group nt", "--group state=NT", "--except-group wa"] {
+        assert_eq!(closed(regions.as_bytes(), flags), json!({"2027-08-02": "Picnic Day"}));
+    }
+    let columns = "Data;Dia;Feriado;Folga\n2027-04-21;quarta-feira;Tiradentes;2027-04-23\n".as_bytes();
+    assert_eq!(closed(columns, "--date-column folga --name-column 3"), json!({"2027-04-23": "Tiradentes"}));
+    has(&import(&shell, columns, "--name-column nome").1, &["error: ", "allowed: 1 to 4, `Data`"]);
+    let japanese =
+        b"2027/1/1,\x8c\xb3\x93\xfa\r\n2027/1/11,\x90\xac\x90\x6c\x82\xcc\x93\xfa\r\n2027/5/5,\x82\xb1\x82\xc7\x82\xe0\x82\xcc\x93\xfa\r\n";
+    for flags in ["", "--encoding shift_jis"] {
+        assert_eq!(closed(japanese, flags), json!({"2027-01-01": "元日", "2027-01-11": "成人の日", "2027-05-05": "こどもの日"}));
+    }
+    has(&import(&shell, japanese, "--encoding utf-8").1, &["error: ", "not valid UTF-8"]);
+
+    let division = |name: &str, date: &str| json!({"division": name, "events": [{"title": name, "date": date, "bunting": true}]});
+    let kingdom = json!({"scotland": division("scotland", "2027-01-04"), "england": division("england", "2027-03-29")}).to_string();
+    has(&import(&shell, &kingdom, "--dry-run").1, &["--group division=scotland", "[mixed_groups]"]);
+    assert_eq!(closed(kingdom.as_bytes(), "--group scotland"), json!({"2027-01-04": "scotland"}));
+    has(&import(&shell, r#"{"days": []}"#, "").1, &["error: ", "gov.uk"]);
+}
+
+#[test]
+fn a_file_that_ends_within_a_year_covers_only_the_time_until_then() {
+    let place = Place::new();
+    let server = place.start();
+    let (calendar, said) = import(&Shell::new(&server), "2026-05-01\n2026-12-24\n2027-01-01\n2027-03-29\n", "");
+    assert!(calendar["valid_until"] == "2027-03-29" && said.contains("[incomplete_year]"), "{calendar} {said}");
+}
+
+#[test]
+fn events_that_all_end_a_day_late_are_doubted() {
+    let place = Place::new();
+    let server = place.start();
+    let events = Vec::from_iter((1..=9).map(|month| format!("day {month}|DTSTART:20270{month}01|DTEND:20270{month}03")));
+    has(&import(&Shell::new(&server), ics("", &events), "--dry-run").1, &["a day late", "[doubtful_days]"]);
 }

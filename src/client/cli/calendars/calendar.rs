@@ -7,6 +7,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use jiff::tz::TimeZone;
 
+use chrono_flow_api::documents::calendars::holidays;
 use chrono_flow_model::input::dates;
 use chrono_flow_model::{Date, Weekday, limits};
 
@@ -86,6 +87,24 @@ pub struct CalendarImport {
     /// Leave out events or lines that contain this text. Repeatable.
     #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub except: Vec<String>,
+    /// Only this group of events, or the lines with this whole cell: VALUE, or BY=VALUE as the import shows it. Repeatable.
+    #[arg(long = "group", value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
+    pub groups: Vec<String>,
+    /// Leave out this group. Repeatable.
+    #[arg(long = "except-group", value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
+    pub except_groups: Vec<String>,
+    /// The column of a list with the dates: its title, or its number from 1.
+    #[arg(long, value_name = "COLUMN")]
+    pub date_column: Option<String>,
+    /// The column of a list with the names.
+    #[arg(long, value_name = "COLUMN")]
+    pub name_column: Option<String>,
+    /// The encoding of the file, such as shift_jis or windows-1251. Default: it is detected.
+    #[arg(long, value_name = "NAME", value_parser = holidays::encoding_named)]
+    pub encoding: Option<&'static holidays::Encoding>,
+    /// Save nothing, and exit with code 1, if there is a warning about the file.
+    #[arg(long)]
+    pub strict: bool,
     /// Import all days in this way. Default: holidays are closed, make-up working days are open, and observances are left out.
     #[arg(long = "as", value_name = "STATE", value_parser = ["closed", "open"])]
     pub sort: Option<String>,

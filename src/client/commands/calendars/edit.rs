@@ -8,7 +8,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note, warn};
 use crate::times;
 use chrono_flow_api::documents::calendars::effects;
-use chrono_flow_api::documents::calendars::holidays::{self, Choices, Sort};
+use chrono_flow_api::documents::calendars::holidays::{self, Choices, Report, Sort};
 use chrono_flow_api::documents::kinds::{CALENDAR, Kind};
 use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
 use chrono_flow_model::input::dates::DateOrder;
@@ -84,12 +84,28 @@ fn remove(calendar: &mut Calendar, command: &CalendarSet, now: UnixMs) -> Result
 }
 
 pub fn import(api: &Api, screen: &Screen, command: CalendarImport) -> Outcome {
-    let CalendarImport { only, except, from, valid_until, time_zone, .. } = command;
+    let CalendarImport { only, except, groups, except_groups, date_column, name_column, from, valid_until, time_zone, .. } = command;
     let sort = command.sort.map(|sort| if sort == "open" { Sort::Open } else { Sort::Closed });
     let date_order = command.date_order.map(|order| if order == "dmy" { DateOrder::DayFirst } else { DateOrder::MonthFirst });
-    let choices = Choices { now: screen.now, only, except, sort, takes_windows: command.windows, from, valid_until, date_order, time_zone };
+    let (now, takes_windows) = (screen.now, command.windows);
+    let choices = Choices {
+        now,
+        only,
+        except,
+        groups,
+        except_groups,
+        date_column,
+        name_column,
+        sort,
+        takes_windows,
+        from,
+        valid_until,
+        date_order,
+        time_zone,
+    };
     let file = files::name_of(&command.file);
-    let text = files::document(&command.file, SMALL_FILE_BYTES_MAX).map_err(|error| {
+    let bytes = files::bytes(&command.file, SMALL_FILE_BYTES_MAX).map_err(|error| error.to_string());
+    let (text, guess) = bytes.and_then(|bytes| holidays::decode(&bytes, command.encoding)).map_err(|error| {
         let is_workbook = [".xlsx", ".xls", ".ods", ".numbers"].iter().any(|ending| file.to_lowercase().ends_with(ending));
         Failure::Failed(match () {
             () if file.contains("://") => format!("{file} is a URL. Download it: curl -fsSL URL | chrono-flow calendar import NAME -"),
@@ -98,21 +114,37 @@ pub fn import(api: &Api, screen: &Screen, command: CalendarImport) -> Outcome {
         })
     })?;
     let found = holidays::read(&text, &choices).map_err(|(line, why)| Failure::Failed(format!("{file}:{line}: {why}")))?;
-    let (stored, notes) = (Stored::read(api, &command.name)?, found.notes().collect::<Vec<_>>());
+    if let Some(group) = found.unknown_group() {
+        return Err(Failure::Failed(format!("{file}: it has no group and no cell `{group}`. To see its groups, use --dry-run without it")));
+    }
+    let (stored, mut notes) = (Stored::read(api, &command.name)?, found.notes().collect::<Vec<_>>());
+    notes.extend(guess.map(|name| format!("read as {name}, because the file is not UTF-8. --encoding chooses another")));
+    let Report { lines, warnings: doubts } = found.report(&stored.calendar, command.replace);
     let merged = found.merge(stored.calendar.clone(), command.replace);
     merged.iter().try_for_each(|new| stored.show_changes(screen, new))?;
     notes.iter().for_each(|text| note(format_args!("note: {text}")));
     let new = merged.map_err(|why| Failure::Failed(format!("{file}: {why}")))?;
+    lines.iter().for_each(note);
+    let doubts: Vec<String> = doubts.iter().map(ToString::to_string).collect();
+    if command.strict && !doubts.is_empty() {
+        warn(&doubts);
+        return Err(Failure::Failed("nothing was changed, because there are warnings (--strict)".to_owned()));
+    }
     let mut told = Vec::new();
     if !command.dry_run && !command.yes && new != stored.calendar && screen.asks_terminal() {
-        told = warnings(stored.put(api, &new, true)?.read()?);
+        told = [warnings(stored.put(api, &new, true)?.read()?), doubts.clone()].concat();
         warn(&told);
-        if !screen.ask_terminal(&format!("Save the calendar `{}`?", command.name)) {
+        let despite = if doubts.is_empty() { "" } else { " despite these warnings" };
+        if !screen.ask_terminal(&format!("Save the calendar `{}`{despite}?", command.name)) {
             note("nothing was changed");
             return Ok(0);
         }
     }
-    stored.finish(screen, &stored.put(api, &new, command.dry_run)?, command.dry_run, &told)
+    let code = stored.finish(screen, &stored.put(api, &new, command.dry_run)?, command.dry_run, &told)?;
+    // They come last, so that they are on the screen after any number of changes.
+    let _ = screen.flush();
+    warn(&doubts.into_iter().filter(|doubt| !told.contains(doubt)).collect::<Vec<_>>());
+    Ok(code)
 }
 
 impl Stored {

@@ -12,7 +12,8 @@ use chrono_flow_model::input::words;
 use chrono_flow_model::{Date, UnixMs};
 
 use super::components::{self, Component, parameter};
-use super::found::{Flaw, Found, Sort, one_line, quoted};
+use super::found::{Entry, Flaw, Found, Sort, one_line, quoted};
+use super::groups::Tag;
 use super::zones::{DAY_S, Stamp, Zones};
 
 /// The most repetitions, exceptions and days in one file, including those that are left out.
@@ -67,13 +68,15 @@ pub fn read(text: &Text, found: &mut Found) -> Result<(), Flaw> {
             let (name, description) = (one_line(&named.text("SUMMARY")), named.text("DESCRIPTION"));
             let newest = |id: String| newest.get(&(event.text("UID"), id)).copied().unwrap_or_default();
             let text = format!("{name}\n{description}\n{}\n{}", named.text("CATEGORIES"), named.text("LOCATION"));
+            let tags = vec![Tag::new("category", &named.text("CATEGORIES")), Tag::of_description(&description), Tag::of_name(&name)];
+            let own = sort_of(event, &name, &description, has_marks, reader.found.choices.takes_windows);
             if event.kind != "VEVENT" {
                 reader.found.note("left out, because they are not events", &name);
             } else if is_called_off || version(event).1 || newest(String::new()).1 {
                 reader.found.note("left out, because they are cancelled", &name);
             } else if version(event) < newest(event.text(RECURRENCE_ID)) || is_orphan && version(event) < newest(String::new()) {
                 reader.found.note("left out, because the file has a newer version with the same UID", &name);
-            } else if let Some(sort) = reader.found.admit(&name, &text, sort_of(event, &name, &description, has_marks)) {
+            } else if let Some(sort) = reader.found.admit(Entry { name: &name, text: &text, tags }, own) {
                 let replaced = replaced.get(&event.text("UID")).map_or(&[][..], Vec::as_slice);
                 reader.event(event, &name, sort, replaced).map_err(|why| (event.line, format!("the event {}: {why}", quoted(&name))))?;
             }
@@ -82,11 +85,12 @@ pub fn read(text: &Text, found: &mut Found) -> Result<(), Flaw> {
     Ok(())
 }
 
-fn sort_of(event: &Component, name: &str, description: &str, has_marks: bool) -> Sort {
+fn sort_of(event: &Component, name: &str, description: &str, has_marks: bool, takes_windows: bool) -> Sort {
     // Google translates "Observance", and adds a line on how to hide them: "… Google Calendar Settings > Holidays in …".
     let has_hint =
         description.lines().skip(1).any(|line| line.contains("Google") && line.contains(['>', '＞', '›', '→']) && !line.contains('<'));
-    let can_open = event.all("DTSTART").any(|line| Stamp::of(line).is_ok_and(|start| is_all_day(event, &start)));
+    // Some feeds give a make-up working day its working hours.
+    let can_open = !takes_windows || event.all("DTSTART").any(|line| Stamp::of(line).is_ok_and(|start| is_all_day(event, &start)));
     match () {
         () if event.is(SPECIAL_DAY, "WORK-HOLIDAY") => Sort::Closed,
         () if can_open && (event.is(SPECIAL_DAY, "ALTERNATE-WORKDAY") || Sort::by_name(name) == Sort::Open) => Sort::Open,
@@ -138,7 +142,7 @@ impl Reader<'_, '_> {
             }
         }
         if has_days {
-            self.found.note_doubts(name, &format!("{name}\n{}", event.text("DESCRIPTION")), sort);
+            self.found.note_doubts(name, &[&event.text("DESCRIPTION")], sort);
         }
         Ok(())
     }
@@ -255,7 +259,7 @@ impl Reader<'_, '_> {
 }
 
 fn duration(text: &str) -> Result<Length, String> {
-    let span = jiff::fmt::temporal::SpanParser::new().parse_span(text.trim()).ok();
+    let span = jiff::fmt::temporal::SpanParser::new().parse_span(text.trim().trim_end_matches('T')).ok();
     let span = span.filter(|span| !span.is_negative() && span.get_years() == 0 && span.get_months() == 0);
     let span = span.ok_or_else(|| format!("{} is not a duration such as P2D or PT90M", quoted(text)))?;
     let exact_s = i64::from(span.get_hours()) * 3_600 + span.get_minutes() * 60 + span.get_seconds();

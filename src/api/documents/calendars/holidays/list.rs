@@ -1,6 +1,6 @@
 //! Reads a list with one date in each line, and perhaps a header, a name and other columns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use csv_core::{ReadFieldResult, ReaderBuilder};
 
@@ -8,7 +8,8 @@ use chrono_flow_model::Date;
 use chrono_flow_model::input::dates::{self, NoDate};
 use chrono_flow_model::input::encoding::{Text, trim};
 
-use super::found::{Flaw, Found, Sort, quoted};
+use super::found::{Entry, Flaw, Found, Sort, quoted};
+use super::groups::Tag;
 
 /// Of those that fit equally well, the last one counts.
 const SEPARATORS: [u8; 4] = *b"|,;\t";
@@ -63,17 +64,35 @@ pub fn read(text: &Text, found: &mut Found) -> Result<(), Flaw> {
     let (first, column): (usize, usize) = place(is_dated).or_else(serial).or_else(|| place(is_botched)).unwrap_or_default();
     let score = |column: &usize| rows[first..].iter().take(SAMPLE_ROWS).map(|row| weight(row.cell(*column))).sum::<usize>();
     let column = (column..rows.get(first).map_or(0, |row| row.cells.len())).rev().max_by_key(score).unwrap_or(column);
+    let (choices, header) = (found.choices, first.checked_sub(1).map(|last| &rows[last]));
+    let width = rows.iter().map(|row| row.cells.len()).max().unwrap_or(0);
+    let choose = |flag: &str, typed: &Option<String>| typed.as_deref().map(|typed| chosen_column(flag, typed, header, width)).transpose();
+    let (column, chosen_names) =
+        (choose("--date-column", &choices.date_column)?.unwrap_or(column), choose("--name-column", &choices.name_column)?);
     let (titles, rows) = rows.split_at(rows[..first].iter().position(|row| row.is_entry(column)).unwrap_or(first));
     titles.iter().for_each(|row| found.note("read as a header", row.text));
-    let names = name_column(titles.last(), &rows[..rows.len().min(SAMPLE_ROWS)], column);
+    let names = chosen_names.or_else(|| name_column(titles.last(), &rows[..rows.len().min(SAMPLE_ROWS)], column));
+    let title = |index: usize| {
+        titles
+            .last()
+            .map(|header| header.cell(index))
+            .filter(|title| !title.is_empty())
+            .map_or_else(|| format!("column {}", index + 1), str::to_owned)
+    };
+    if let Some(names) = names.filter(|_| chosen_names.is_none() && width > 2) {
+        found.note("the names are from this column, and --name-column chooses another", &title(names));
+    }
     let (order, mut lines, mut dense_days) = (found.choices.date_order, BTreeMap::new(), DENSE_LIST_DAYS);
     for row in rows.iter().filter(|row| titles.last().is_none_or(|header| header.cells != row.cells)) {
         let (cell, name) = (row.cell(column), names.map_or("", |names| row.cell(names)));
         let label = if name.is_empty() { cell } else { name };
-        let Some(sort) = found.admit(label, row.text, Sort::by_name(name)) else { continue };
+        let others = (0..width).filter(|index| *index != column && Some(*index) != names);
+        let tags = others.map(|index| Tag::new(&title(index), row.cell(index))).chain([Tag::of_name(name)]).collect();
+        let Some(sort) = found.admit(Entry { name: label, text: row.text, tags }, Sort::by_name(name)) else { continue };
         let date = dates::read(cell, order).map_err(|why| match why {
             _ if cell.is_empty() => (row.line, format!("{} has no date in column {}", quoted(row.text), column + 1)),
             NoDate::Ambiguous(_) => (row.line, format!("{} {why}, or add --date-order dmy or --date-order mdy", quoted(cell))),
+            NoDate::Unknown => (row.line, format!("{} {why}. --except leaves out a line, such as a footnote", quoted(cell))),
             _ => (row.line, format!("{} {why}", quoted(cell))),
         })?;
         if row.cells.iter().any(|cell| is_time(cell)) {
@@ -82,30 +101,32 @@ pub fn read(text: &Text, found: &mut Found) -> Result<(), Flaw> {
         for (index, other) in row.cells.iter().enumerate().filter(|(index, other)| *index != column && !other.is_empty()) {
             // A name can be a day without a year, such as "4th July".
             let is_other = |it: &str| dates::read(it, order).map_or_else(|why| matches!(why, NoDate::Ambiguous(_)), |it| it != date);
-            if is_other(other) || other.split_whitespace().take(2).any(is_other) {
-                return Err((row.line, format!("{} has two dates. Write one line for each day", quoted(row.text))));
+            if choices.date_column.is_none() && (is_other(other) || other.split_whitespace().take(2).any(is_other)) {
+                let advice = "Write one line for each day, or choose one with --date-column";
+                return Err((row.line, format!("{} has two dates. {advice}", quoted(row.text))));
             } else if Some(index) != names {
-                found.note(&format!("column {} counts only for --only and --except", index + 1), other);
+                found.note(&format!("column {} counts only for the filters", index + 1), other);
             }
         }
         if text.is_guessed(row.line) {
             found.note("read as Latin-1, because they are not UTF-8", name);
         }
         found.add_days(name, sort, date, date).map_err(|why| (row.line, why))?;
-        found.note_doubts(label, row.text, sort);
+        found.note_doubts(label, &row.cells.iter().map(String::as_str).collect::<Vec<_>>(), sort);
         lines.insert(date, row.line);
         if row.cells.iter().any(|cell| DENIALS.contains(&cell.to_lowercase().as_str())) {
             dense_days = 3;
         }
     }
-    if found.choices.sort.is_some() { Ok(()) } else { check_gaps(&lines, dense_days) }
+    if choices.sort.is_some() { Ok(()) } else { check_gaps(&lines, dense_days, &found.groups.flags()) }
 }
 
 /// Refuses a list of all days, in which a column marks the holidays.
-fn check_gaps(lines: &BTreeMap<Date, usize>, dense_days: usize) -> Result<(), Flaw> {
+fn check_gaps(lines: &BTreeMap<Date, usize>, dense_days: usize, flags: &str) -> Result<(), Flaw> {
     let (dates, count) = (lines.keys().copied().collect::<Vec<_>>(), lines.len().clamp(dense_days, DENSE_PART_DAYS));
     dates.windows(count).find(|part| (part[count - 1].0 - part[0].0) as usize * 9 < count * 10).map_or(Ok(()), |part| {
-        let advice = "Choose the holidays by their mark with --only, or close all with --as closed";
+        let groups = if flags.is_empty() { String::new() } else { format!(". Its groups: {flags}") };
+        let advice = format!("Choose the holidays by their mark with --group or --only, or close all with --as closed{groups}");
         Err((lines[&part[0]], format!("the list has nearly every day from {}. {advice}", part[0])))
     })
 }
@@ -137,11 +158,24 @@ fn has_day(text: &str) -> bool {
     text.split(|c: char| !c.is_ascii_digit()).any(|digits| ![0, 4].contains(&digits.len()))
 }
 
+/// The column with this title, or with this number from 1.
+fn chosen_column(flag: &str, typed: &str, header: Option<&Row>, width: usize) -> Result<usize, Flaw> {
+    let titled = header.and_then(|header| header.cells.iter().position(|title| title.to_lowercase() == typed.to_lowercase()));
+    let numbered = || typed.parse::<usize>().ok()?.checked_sub(1).filter(|index| *index < width);
+    titled.or_else(numbered).ok_or_else(|| {
+        let titles: String = header.iter().flat_map(|header| &header.cells).map(|title| format!(", {}", quoted(title))).collect();
+        (header.map_or(1, |header| header.line), format!("{flag}: there is no column {}; allowed: 1 to {width}{titles}", quoted(typed)))
+    })
+}
+
 fn name_column(header: Option<&Row>, rows: &[Row], dates: usize) -> Option<usize> {
     let titled = NAME_TITLES.iter().filter_map(|title| header?.cells.iter().position(|cell| cell.eq_ignore_ascii_case(title)));
     let is_name = |cell: &str| cell.contains(char::is_alphabetic) && dates::weekday(cell).is_none();
     let others = (dates..rows.iter().map(|row| row.cells.len()).max()?).chain(0..dates);
-    titled.chain(others).find(|column| *column != dates && rows.iter().any(|row| is_name(row.cell(*column))))
+    let has_names = |column: &usize| *column != dates && rows.iter().any(|row| is_name(row.cell(*column)));
+    // A column with a region, or with weekdays in any language, has at most seven values.
+    let is_varied = |column: &usize| rows.iter().map(|row| row.cell(*column)).collect::<BTreeSet<_>>().len() > 7;
+    titled.chain(others.clone().filter(is_varied)).chain(others).find(has_names)
 }
 
 /// Reads `2027-12-25 Christmas Day` and `2027-12-25=Christmas Day`.
