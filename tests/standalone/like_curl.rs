@@ -175,7 +175,7 @@ fn a_certificate_is_trusted_if_curl_trusts_it() {
         ("by-mail", "for-mail", "may not sign for servers"),
         ("for-clients", "for-clients", "not for a server"),
         ("for-signing", "for-signing", "not for a server"),
-        ("by-long", "long", "has no alternative names"),
+        ("by-long", "long", "(name constraints)"),
     ] {
         // The two versions check the server's signature in different ways.
         for version in ["-tls1_3"].into_iter().chain(refusal.is_empty().then_some("-tls1_2")) {
