@@ -3,8 +3,8 @@
 use std::error::Error;
 
 use chrono_flow_ledger::{Assign, Command as Entry, Forgive, Reply, Request};
-use chrono_flow_model::settings::FOLDER;
-use chrono_flow_model::{CatchUp, Folder, JobId, JobSpec, OnWorkerLost, Overlap, Pause, Reason, Retry, RunId, SessionId};
+use chrono_flow_model::settings::{FOLDER, LOCK};
+use chrono_flow_model::{CatchUp, Folder, JobId, JobSpec, Lock, OnWorkerLost, Overlap, Pause, Reason, Retry, RunId, SessionId};
 use goldenscript::{Command, Runner};
 use uuid::Uuid;
 
@@ -150,6 +150,12 @@ impl Runner for Script {
                     Request { id: Uuid::new_v5(&CLUSTER.0, format!("{} {}", self.world.now, first()?).as_bytes()), is_named: false };
                 let value = Some(serde_json::to_string(&Folder { pause, ..Folder::default() })?.into());
                 self.world.apply(vec![Entry::Put { request, kind: FOLDER.name.into(), key: first()?.into(), value }]);
+            }
+            // `lock NAME`: one run at a time can hold it.
+            "lock" => {
+                let request = Request { id: Uuid::new_v5(&CLUSTER.0, first()?.as_bytes()), is_named: false };
+                let value = Some(serde_json::to_string(&Lock::default())?.into());
+                self.world.apply(vec![Entry::Put { request, kind: LOCK.name.into(), key: first()?.into(), value }]);
             }
             "forgive" => {
                 let (now, request) = (self.world.now, Request { id: Uuid::new_v4(), is_named: false });

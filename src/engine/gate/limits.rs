@@ -10,12 +10,22 @@ const LOOK_UP_MS: i64 = 2_000;
 /// An end that is further in the future is from a clock that was wrong, and says nothing about the present.
 const AHEAD_MS_MAX: i64 = 60_000;
 
-/// The observations of this leader about a run. A new leader begins them anew, which only makes it more patient with workers.
+/// The observations of this leader about a run. A new leader has none: it is more patient with workers, and counts the whole wait for
+/// `wait_max_s`.
 #[derive(Default)]
 pub struct Waited {
-    /// The wait up to this time does not count for `wait_max_s`.
-    excused_until: Option<UnixMs>,
+    excused: Excused,
     phase: Phase,
+}
+
+/// The part of the wait that does not count for `wait_max_s`.
+#[derive(Clone, Copy, Default)]
+enum Excused {
+    #[default]
+    Nothing,
+    Until(UnixMs),
+    /// That look comes much later if the clock jumps, or if the leader stands still.
+    UntilNextLook,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -28,9 +38,13 @@ enum Phase {
 }
 
 impl Waited {
-    /// A clock that was ahead must not make a limit longer.
-    pub fn follow_clock(&mut self, now: UnixMs) {
-        self.excused_until = self.excused_until.map(|until| until.min(now + 1));
+    /// The leader looks at the run again. A clock that was ahead must not make a limit longer.
+    pub fn begin_look(&mut self, now: UnixMs) {
+        self.excused = match self.excused {
+            Excused::Nothing => Excused::Nothing,
+            Excused::Until(until) => Excused::Until(until.min(now)),
+            Excused::UntilNextLook => Excused::Until(now),
+        };
         if let Phase::Free(since) = &mut self.phase {
             *since = now.min(*since);
         }
@@ -41,26 +55,33 @@ impl Waited {
         self.phase = Phase::Blocked;
     }
 
-    /// The same, but `wait_max_s` begins anew at this time.
-    pub fn excuse(&mut self, until: UnixMs) {
+    /// The same, but `wait_max_s` begins anew at the next look.
+    pub fn excuse(&mut self) {
         self.block();
-        self.excused_until = Some(until);
+        self.excused = Excused::UntilNextLook;
     }
 
     /// No worker could take the run. That time does not count for `wait_max_s`, or the run would be skipped when one returns.
-    pub fn lack_worker(&mut self, now: UnixMs) {
-        self.excused_until = Some(now);
+    pub fn lack_worker(&mut self) {
+        self.excused = Excused::UntilNextLook;
     }
 
     pub fn reaches_wait_max(&mut self, ledger: &Ledger, run: &OpenRun, ties: &Ties, now: UnixMs) -> bool {
+        let mut since = match self.excused {
+            Excused::Nothing => ledger.waits_since(run),
+            Excused::Until(until) => ledger.waits_since(run).max(until),
+            Excused::UntilNextLook => return false,
+        };
         let grace_ms = if lacks_look_up(ledger, run, ties) { LOOK_UP_MS } else { 0 };
         let limit_ms = (i64::from(ties.wait_max_s) * 1000).max(grace_ms);
-        let is_over = |excused: Option<UnixMs>| now.since(ledger.waits_since(run).max(excused.unwrap_or(UnixMs::MIN))) >= limit_ms;
         // A look at all siblings is costly, so it comes only at the limit.
-        if is_over(self.excused_until) {
-            self.excused_until = self.excused_until.max(last_turn_of_sibling(ledger, run, now));
+        if now.since(since) >= limit_ms
+            && let Some(turn) = last_turn_of_sibling(ledger, run, now)
+        {
+            since = since.max(turn);
+            self.excused = Excused::Until(since);
         }
-        is_over(self.excused_until)
+        now.since(since) >= limit_ms
     }
 
     /// The run needs only a worker. Returns for how many milliseconds that has been so.

@@ -105,7 +105,7 @@ impl<'a> Pass<'a> {
     }
 
     pub fn rule(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
-        waited.follow_clock(self.now);
+        waited.begin_look(self.now);
         match self.check(run, waited) {
             Break(objection) => objection,
             Continue((demand, supply)) if self.ledger.fan_out_of(run).is_some() => self.spread(run, &demand.spec, supply),
@@ -145,7 +145,7 @@ impl<'a> Pass<'a> {
         if self.ledger.ahead_of(run).is_empty() && self.ledger.yields_to(run, self.now).is_none() && !self.lacks_gap(run) {
             return Continue(());
         }
-        waited.excuse(self.now);
+        waited.excuse();
         Break(Ruling::Wait)
     }
 
@@ -159,7 +159,7 @@ impl<'a> Pass<'a> {
         } else {
             return Continue(());
         };
-        waited.excuse(self.now);
+        waited.excuse();
         Break(match clash {
             Clash::Wait => Ruling::Wait,
             Clash::Skip => Ruling::Skip(Reason::Overlap, "the parts of an earlier run still filled `parallel_max`".into()),
@@ -171,7 +171,7 @@ impl<'a> Pass<'a> {
     fn check_needs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
         let Some((needed, within_s)) = self.ledger.unmet_need(run, self.now) else { return Continue(()) };
         if *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id) {
-            waited.excuse(self.now);
+            waited.excuse();
             return Break(Ruling::Wait);
         }
         Break(self.wait_within_limits(run, waited, Reason::Needs))
@@ -220,7 +220,7 @@ impl<'a> Pass<'a> {
     fn check_deadline(&mut self, run: &OpenRun, waited: &mut Waited, demand: &Demand, supply: Supply) -> Check {
         let waited_ms = waited.unblock(self.ledger, run, self.now);
         if supply == Supply::Nobody {
-            waited.lack_worker(self.now);
+            waited.lack_worker();
         }
         // A backfill always waits for a spare slot, but never for the absent worker of a part.
         let is_exempt = match supply {
@@ -333,11 +333,11 @@ impl<'a> Pass<'a> {
     /// A backfill waits for locks without a limit, and so does a live run for a lock that a backfill holds.
     fn wait_for_locks(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
         if is_patient(self.ledger, run) {
-            waited.excuse(self.now);
+            waited.excuse();
             return Ruling::Wait;
         }
         if is_behind_backfill(self.ledger, run, &self.places) {
-            waited.excuse(self.now + 1); // Even a `wait_max_s` of 0 is not over.
+            waited.excuse();
         }
         self.wait_within_limits(run, waited, Reason::Lock)
     }
