@@ -36,7 +36,7 @@ pub struct Trouble {
     pub summary: String,
     /// The consequences for jobs and users.
     pub impact: String,
-    /// What you can do.
+    /// The steps that can help.
     pub action: String,
     /// The command in `action`. Pages show it as code.
     #[doc(hidden)]

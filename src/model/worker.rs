@@ -160,7 +160,7 @@ impl LabelChange {
 pub struct WorkerRefusal {
     /// Why the worker is refused.
     pub reason: String,
-    /// What you can do.
+    /// The steps that can help.
     pub advice: String,
     /// When the worker last tried. Updated every 30 seconds.
     pub tried_at: UnixMs,

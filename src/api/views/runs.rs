@@ -142,7 +142,7 @@ pub struct Explanation<R = Run> {
     pub answer: String,
     /// The facts behind the answer.
     pub evidence: Vec<String>,
-    /// What you can do.
+    /// The steps that can help.
     pub advice: Vec<String>,
     /// The run that was due at that time.
     pub run: Option<R>,

@@ -82,7 +82,7 @@ pub struct Warning {
     pub field: Option<String>,
     /// The likely mistake and its effect.
     pub text: String,
-    /// What you can do.
+    /// The steps that can help.
     pub remedy: String,
 }
 

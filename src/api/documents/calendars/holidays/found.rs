@@ -46,7 +46,7 @@ pub(super) struct Entry<'a> {
     pub tags: Vec<Tag>,
 }
 
-/// What the import has understood.
+/// The closed days and groups that the import has found, and its doubts.
 pub struct Report {
     pub lines: Vec<String>,
     pub warnings: Vec<Warning>,
