@@ -127,9 +127,11 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         if is_edited {
             let is_unknown = awaited.verdict.is_none() && due.moved_from.is_none();
             let before = agenda.newest_run(origin(due) - 1).filter(|_| is_unknown).map_or(origin(due), origin);
-            let counts =
-                |it: &Occurrence| it.moved_from.is_none() && (it.due_at > origin(due) || stands_in(it, &root, before, origin(due)));
-            match between(reader, job, before + 1, time).await.into_iter().rfind(counts) {
+            let mut others = between(reader, job, before + 1, time).await;
+            others.retain(|it| it.moved_from.is_none());
+            let has_stand_in = others.iter().any(|it| it.due_at > origin(due) || stands_in(it, &root, before, origin(due)));
+            // The newest one decides. After a change of the zone, it can have another date than the one that stands in.
+            match others.pop().filter(|_| has_stand_in) {
                 Some(other) => {
                     due = Due { at: other.first_due_at.unwrap_or(other.due_at), moved_from: None };
                     awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()), ..none };

@@ -108,3 +108,24 @@ fn an_edit_of_the_schedule_lets_no_import_stand_in_for_another_day() {
         assert_eq!(site.done("report"), reports[..1], "from {old_hour} to {new_hour}: only the first day has its import");
     }
 }
+
+#[test]
+fn a_change_of_the_zone_hides_no_failed_import_behind_an_older_one() {
+    let site = Site::new(JOBS);
+    let day = (now_ms() / DAY_MS - 3) * DAY_MS;
+    // In Tokyo, the second time is already on the next day.
+    let [older, newer, report] = [10, 16, 23].map(|hour| day + hour * 3_600_000);
+    site.patch("a/import", json!({"schedule": "0 1,19 * * *", "time_zone": "Asia/Tokyo"}));
+    site.patch("report", json!({"schedule": "0 23 * * *", "time_zone": "UTC", "wait_max_s": 1}));
+    site.backfill("a/import", &[older], "missing");
+    site.set("a/import", "fail");
+    site.backfill("a/import", &[newer], "missing");
+    site.clear("a/import", "fail");
+    site.patch("a/import", json!({"schedule": "0 22 * * *", "time_zone": "UTC"}));
+    site.backfill("report", &[report], "missing");
+    assert_eq!(site.started("report"), NEVER);
+    site.repeat("a/import", newer);
+    site.ends("a/import", newer, "done");
+    site.backfill("report", &[report], "missing");
+    assert_eq!(site.done("report"), [report]);
+}
