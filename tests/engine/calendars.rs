@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow_ledger::{CalendarCommand, Command, Reply, Request};
+use chrono_flow_ledger::{CalendarCommand, Command, FlowCommand, Reply, Request};
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Calendar, Date, JobId, JobSpec, Reason, Run, RunId, RunState, Trigger, UnixMs, WhenClosed};
+use chrono_flow_model::{Calendar, Date, JobId, JobSpec, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, WhenClosed};
 use serde_json::{from_value, json};
 use uuid::Uuid;
 
@@ -46,6 +46,19 @@ fn edit(world: &mut World, change: impl FnOnce(&mut Calendar)) {
 fn job(world: &mut World, schedule: &str, when_closed: WhenClosed) -> JobId {
     let spec = JobSpec { calendar: Some("de".into()), when_closed, ..JobSpec::new(&format!("{schedule} {when_closed:?}"), schedule, "c") };
     world.create(spec, Habit { lasts_ms: 10, succeeds: true })
+}
+
+/// Only starts the backfill. Its runs need a `Release`.
+fn backfill_first_day(world: &mut World, job: JobId) -> RunId {
+    let request = Request { id: Uuid::from_u128(7), is_named: false };
+    let backfill = json!({
+        "id": request.id, "job_id": job, "job_name": "a", "from": at(1, 0), "until": at(2, 0), "only": "all", "parallel_max": 1,
+        "state": "running", "cursor": at(1, 0), "total": 1, "open": 0, "succeeded": 0, "failed": 0, "author": "a", "created_at": world.now,
+    });
+    let start = CalendarCommand::StartBackfill { request, backfill: from_value(backfill).unwrap(), revision: 1, took_ms: 0 };
+    let replies = world.apply(vec![Command::Calendar(start)]);
+    assert_eq!(replies, [Reply::Triggered { run: RunId(request.id), is_new: true }]);
+    RunId(request.id)
 }
 
 fn fates(world: &World, job: JobId) -> Vec<(UnixMs, Option<Reason>)> {
@@ -112,13 +125,8 @@ fn only_a_backfill_of_the_same_job_hides_a_late_success() {
     let needs = from_value(json!([{"job": "0 9 * * * Skip", "within_s": 9}, {"job": "0 8 * * * Skip", "within_s": 9}])).unwrap();
     world.create(JobSpec { needs, ..JobSpec::new("needy", "@yearly", "c") }, Habit { lasts_ms: 10, succeeds: true });
     world.run_to(at(2, 10));
-    let (request, now) = (Request { id: Uuid::from_u128(7), is_named: false }, world.now);
-    let backfill = json!({
-        "id": request.id, "job_id": filled, "job_name": "a", "from": at(1, 0), "until": at(2, 0), "only": "all", "parallel_max": 1,
-        "state": "running", "cursor": at(1, 0), "total": 1, "open": 0, "succeeded": 0, "failed": 0, "author": "a", "created_at": now,
-    });
-    let start = CalendarCommand::StartBackfill { request, backfill: from_value(backfill).unwrap(), revision: 1, took_ms: 0 };
-    world.apply(vec![Command::Calendar(start)]);
+    backfill_first_day(&mut world, filled);
+    let now = world.now;
     let counts = [filled, other].map(|job| {
         let (id, first) = (RunId::at(now, job.0 as u128), world.history.values().find(|run| run.job_id == job).unwrap().clone());
         let run = Box::new(Run { id, trigger: Trigger::After, started_at: Some(now), finished_at: Some(now), ..first });
@@ -126,6 +134,26 @@ fn only_a_backfill_of_the_same_job_hides_a_late_success() {
         world.ledger.last_success(job) == Some(now)
     });
     assert_eq!(counts, [false, true]);
+}
+
+#[test]
+fn a_fire_that_waits_for_a_backfill_starts_when_the_worker_gives_that_run_back() {
+    let mut world = world();
+    let spec = JobSpec { overlap: Overlap::Skip, ..JobSpec::new("daily", "0 9 * * *", "c") };
+    let job = world.create(spec, Habit { lasts_ms: 10, succeeds: true });
+    world.run_to(at(3, 9) - 4_000);
+    world.starts.clear();
+    let backfill = backfill_first_day(&mut world, job);
+    world.worker_down("w");
+    let release = CalendarCommand::Release { at: world.now, backfill, from: at(1, 0), until: at(2, 0), instants: vec![(at(1, 9), None)] };
+    world.apply(vec![Command::Calendar(release)]);
+    let runs = Vec::from_iter(world.ledger.open_runs().zip(world.ledger.sessions()).map(|(run, session)| (run.id, session.id)));
+    world.apply(vec![Command::Flow(FlowCommand::Admit { at: world.now, runs })]);
+    world.run_to(at(3, 9) + 1_000);
+    assert_eq!((world.starts.len(), world.ledger.waiting_of(job).count()), (0, 1), "{:#?}", world.diary);
+    world.worker_up("w", BTreeMap::new());
+    world.run_to(at(3, 10));
+    assert_eq!(Vec::from_iter(world.starts.iter().map(|(_, due, ..)| *due)), [at(3, 9), at(1, 9)], "{:#?}", world.diary);
 }
 
 #[test]

@@ -298,10 +298,11 @@ impl World {
         };
         assert!(self.ledger.open_runs().all(is_known), "a session was forgotten while a run refers to it");
         assert_eq!(self.ledger.broken_invariant(), None);
-        // `overlap` applies to each part by itself, and a step waits for it as an open run.
+        // `overlap` applies to each part by itself, and a step or the run of a backfill waits for it as an open run.
         for run in self
             .ledger
             .open_runs()
+            .filter(|run| !self.ledger.stands_by(run))
             .filter(|run| self.ledger.ties(run.job).is_none_or(|ties| ties.fan_out.is_none() && ties.after.is_empty()))
         {
             let is_alone = open_jobs.insert(run.job);

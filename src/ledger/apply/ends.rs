@@ -102,6 +102,8 @@ impl Ledger {
             (None, None) => {
                 self.flows.free_locks(run);
                 self.change_run(turn, run.id, |run| run.assigned = None);
+                // The run of a backfill now gives way to the fires that have waited for it (PROTOCOL J5).
+                turn.touch(Effect::Waiting(run.job));
             }
         }
     }
