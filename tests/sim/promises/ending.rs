@@ -87,7 +87,7 @@ impl Sim {
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
             check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?}");
             let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
-            let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir();
+            let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir() && ledger.health().doubted().next().is_none();
             let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && is_recorded && is_back;
             quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
 
