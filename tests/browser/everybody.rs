@@ -20,6 +20,11 @@ const NARROW: u32 = 390;
 /// The minimum width that a page must support.
 const NARROWEST: u32 = 360;
 
+/// Pages have their longest labels if the day of a job is not that of the reader, who has UTC.
+fn zone_of_another_day() -> &'static str {
+    if jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).hour() < 11 { "Etc/GMT+12" } else { "Etc/GMT-14" }
+}
+
 /// A server with typical data, and the addresses of all pages.
 fn pages(api: &Api) -> Vec<(&'static str, String)> {
     let every = |name: &str, command: &str, more: Value| {
@@ -29,7 +34,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     };
     let coloured = "printf '\\033[1mBackup\\033[0m of \\033[36mshop\\033[0m\\n'; echo 'warning: 3 rows are too long' >&2; \
                     printf '\\033[32mok\\033[0m  customers\\n\\033[41mfailed\\033[0m \\033[7;31m orders \\033[0m\\n\\033[90mbye\\033[0m\\n'; exit 2";
-    let failing = every("shop/database/backup", coloured, json!({"time_zone": "Europe/Berlin", "labels": {"team": "ops"}}));
+    let failing = every("shop/database/backup", coloured, json!({"time_zone": zone_of_another_day(), "labels": {"team": "ops"}}));
     every("shop/orders/fetch", "sleep 30", json!({"overlap": "skip"}));
     every("shop/orders/sync", "true", json!({}));
     api.create(json!({"name": "web/report", "schedule": "30 2 * * MON-FRI", "time_zone": "Europe/Berlin", "command": "make report", "parameters": {"DAY": null}}));
@@ -142,6 +147,11 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
             wrong.push(format!("{name}: the navigation is clipped on a phone"));
         }
         shoot(&browser, shots.as_deref(), name);
+        browser.resize(NARROWEST, 800);
+        browser.eval("document.querySelectorAll('main .actions :is(button, .button):not(.quiet)').forEach(one => one.append('name'.repeat(20)))");
+        if browser.eval("document.documentElement.scrollWidth > innerWidth") == true {
+            wrong.push(format!("{name} is wider than a phone with long labels: {:#}", browser.eval(widest)));
+        }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
