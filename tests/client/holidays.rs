@@ -263,6 +263,34 @@ fn mixed_groups_and_implausible_years_are_shown_and_warned_of_last() {
 }
 
 #[test]
+fn a_column_of_regions_is_warned_of_in_a_short_list_and_one_that_repeats_date_or_name_is_not() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    // Three Mondays and a Friday.
+    let days = ["2060-03-01;Labour Day", "2060-03-08;Canberra Day", "2060-08-02;Picnic Day", "2060-09-24;Final Eve"];
+    let wrong = [
+        (&["wa", "act"][..], true),
+        (&["AU-WA", "AU-ACT", "AU-NT, AU-SA", "AU-VIC"], true),
+        (&["wa", "wa", "nt"], true),
+        (&["", "", "NT", ""], true),
+        (&["Western", "Western", "Northern"], true),
+        (&["Mo", "Mo", "Mo", "Fr"], false),
+        (&["Monday", "Monday", "Mondy", "Friday"], false),
+        (&["Mar", "Mar", "Aug", "Sep"], false),
+        (&["1", "2", "3", "4"], false),
+        (&["Tag der Arbeit", "Canberratag", "Picknicktag", "Vorabend"], false),
+    ]
+    .into_iter()
+    .filter(|(cells, is_mixed)| {
+        let rows: String = days.iter().zip(*cells).map(|(day, cell)| format!("{day};{cell}\n")).collect();
+        let (calendar, said) = import(&shell, format!("Date;Name;Other\n{rows}"), "--dry-run");
+        calendar.is_null() || said.contains("[mixed_groups]") != *is_mixed
+    });
+    assert_eq!(Vec::from_iter(wrong), []);
+}
+
+#[test]
 fn flags_choose_columns_whole_cells_and_the_encoding() {
     let place = Place::new();
     let server = place.start();

@@ -94,6 +94,11 @@ pub fn weekday(word: &str) -> Option<Weekday> {
     named(&WEEKDAYS, &trim(word).to_lowercase()).map(|index| Weekday::ALL[index])
 }
 
+/// `Mar` or `March`.
+pub fn is_month(word: &str) -> bool {
+    named(&MONTHS, &trim(word).to_lowercase()).is_some()
+}
+
 /// `mon-fri`, `sun-thu` or `mon,wed,sat`.
 pub fn weekdays(text: &str) -> Option<BTreeSet<Weekday>> {
     let mut days = BTreeSet::new();

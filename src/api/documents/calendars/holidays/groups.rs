@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::documents::fields::{cut, some_of};
+use chrono_flow_model::input::dates;
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_model::{Code, Date, Warning};
 
 /// A longer start of a description is a sentence, and no label.
 const LABEL_CHARS_MAX: usize = 40;
+/// The longest part of a region's code in ISO 3166.
+const CODE_CHARS_MAX: usize = 3;
 /// The most groups that are shown for one way of grouping, and the most names for each.
 const GROUPS_SHOWN: usize = 12;
 const NAMES_SHOWN: usize = 3;
@@ -126,13 +129,26 @@ impl Groups {
     }
 }
 
-/// A column of weekdays, of years, or of texts about single holidays tells nothing about their kind.
+/// A column that repeats a part of the date, or has texts about single holidays, tells nothing about their kind.
 fn is_telling(by: &str, groups: &BTreeMap<String, Group>) -> bool {
-    let is_uniform = |part: fn(&Date) -> i16| groups.values().all(|group| group.dates.iter().map(part).collect::<BTreeSet<_>>().len() == 1);
-    let mut labelled = groups.iter().filter(|(value, _)| !value.is_empty());
+    let labelled = || groups.iter().filter(|(value, _)| !value.is_empty());
     let names = groups.values().flat_map(|group| &group.names).collect::<BTreeSet<_>>().len();
-    let is_shared = labelled.any(|(_, group)| group.names.len() > 1) && groups.len() < names;
-    let is_of_date =
-        is_uniform(|date| date.weekday() as i16) || groups.keys().all(|value| value.len() == 4) && is_uniform(|date| date.civil().year());
-    [MARK, DIVISION].contains(&by) || is_shared && !is_of_date
+    let is_shared = labelled().any(|(_, group)| group.names.len() > 1) && groups.len() < names;
+    let has_codes = labelled().all(|(value, _)| is_code(value));
+    let is_of_date = repeats(groups, |date| date.weekday() as i16)
+        || groups.keys().any(|value| dates::is_month(value)) && repeats(groups, |date| date.civil().month().into())
+        || groups.keys().all(|value| value.len() == 4) && repeats(groups, |date| date.civil().year());
+    [MARK, DIVISION].contains(&by) || (is_shared || has_codes) && !is_of_date
+}
+
+/// As in `nt` and `DE-BY, DE-SN`. Such a value names a kind, even if only one holiday has it.
+fn is_code(value: &str) -> bool {
+    value.starts_with(|c: char| c.is_ascii_alphabetic())
+        && value.split(|c: char| !c.is_alphanumeric()).all(|part| part.len() <= CODE_CHARS_MAX)
+}
+
+/// Whether each group stands for one value of this part of a date. Some values may have a second spelling.
+fn repeats(groups: &BTreeMap<String, Group>, part: fn(&Date) -> i16) -> bool {
+    let values: BTreeSet<BTreeSet<i16>> = groups.values().map(|group| group.dates.iter().map(part).collect()).collect();
+    values.iter().all(|of_group| of_group.len() == 1) && groups.len() < 2 * values.len()
 }
