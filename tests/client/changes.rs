@@ -164,7 +164,7 @@ fn all_or_nothing_writes_nothing_if_a_document_would_be_refused() {
         let left = apply(wrong);
         assert!(left.code == 1 && admin.shell.ok(&["export"]) == before, "{wrong}\n{}{}", left.out, left.err);
         has(&left.err, &["nothing is changed"]);
-        assert!(!left.out.contains("created"), "{}", left.out);
+        assert!(!left.out.contains("created") && !left.out.contains("a/new"), "{}", left.out);
     }
-    has(&apply("").out, &["1 created, 1 changed, 1 deleted"]);
+    has(&apply("").out, &["+ job a/new", "1 created, 1 changed, 1 deleted"]);
 }

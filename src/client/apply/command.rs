@@ -47,10 +47,9 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let mut told = Summary { unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
     told.warn(&warnings);
     refuse(screen, documents, &mut plan, &mut told);
-    if screen.format == Format::Name {
-        plan.steps.iter().try_for_each(|step| screen.line(&step.name))?;
-    } else if !screen.is_json() {
-        plan.steps.iter().flat_map(Step::lines).try_for_each(|line| screen.marked(&line))?;
+    // In a log, a plan reads as a list of changes. So one that may be held back waits for its rehearsal.
+    if command.dry_run || !command.all_or_nothing {
+        show(screen, &plan.steps)?;
     }
     let has_changes = !plan.steps.is_empty();
     if command.dry_run || command.all_or_nothing {
@@ -65,6 +64,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
         if command.dry_run || rehearsed.failed > 0 {
             return Summary { is_dry_run: command.dry_run, ..rehearsed }.finish(screen, command, has_changes);
         }
+        show(screen, &plan.steps)?;
         told.stops_at_failure = true;
     }
     if has_changes && !command.yes && screen.asks_terminal() && !screen.ask_terminal("Apply these changes?") {
@@ -76,6 +76,14 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let _ = screen.flush();
     carry_out(screen, &mut plan, &mut told, |steps, hear| send::turn(api, steps, hear));
     told.finish(screen, command, has_changes)
+}
+
+fn show(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
+    match screen.format {
+        Format::Name => steps.iter().try_for_each(|step| screen.line(&step.name)),
+        _ if screen.is_json() => Ok(()),
+        _ => steps.iter().flat_map(Step::lines).try_for_each(|line| screen.marked(&line)),
+    }
 }
 
 /// Keeps the locks and calendars that are not the caller's to prune. Warns if the files have none of a kind that is pruned, because they
