@@ -1,4 +1,4 @@
-//! The warnings about likely mistakes are the same in the API, the client, the plan, the pages and `check`.
+//! The warnings about likely mistakes are the same in the API, the client, the plan, the pages, "Why?" and `check`.
 
 use serde_json::{Value, json};
 
@@ -56,19 +56,19 @@ fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence()
             let planned = admin.shell.run_with_input(&["apply", "-f", "-"], &files);
             assert_eq!(planned.code, 0, "{}", planned.err);
             let checked = admin.shell.run_with_input(&["check", "-f", "-", "--strict"], &files);
-            let texts =
-                [planned.err, checked.out, admin.shell.run(&["job", "show", "a"]).err, admin.shell.run(&["job", "resume", "a"]).err];
+            let [shown, resumed] = ["show", "resume"].map(|verb| admin.shell.run(&["job", verb, "a"]).err);
+            let texts = [planned.err, checked.out, shown, resumed, admin.shell.ok(&["why", "a", "now"])];
             let pasted = form_urlencoded::Serializer::new(String::new()).extend_pairs([("format", "documents"), ("text", &files)]).finish();
             let pages = [admin.get(&page), admin.get(&format!("{page}/edit")), admin.form("/ui/import", &pasted)];
             let found =
                 texts.iter().map(|text| text.contains(&sentence)).chain(pages.iter().map(|it| it.text.contains(&format!("[{code}]"))));
             found.chain([checked.code == 1]).collect::<Vec<bool>>()
         };
-        assert_eq!(said(&job), [true; 8], "{sentence}");
+        assert_eq!(said(&job), [true; 9], "{sentence}");
         for change in [json!({"ignore_warnings": [code]}), case[2].clone()] {
             let mut changed = job.clone();
             changed.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-            assert_eq!(said(&changed), [false; 8], "{changed}");
+            assert_eq!(said(&changed), [false; 9], "{changed}");
         }
         api.delete(&api.get("/jobs/by-name/a").json());
     }

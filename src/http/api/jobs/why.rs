@@ -65,6 +65,9 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         let request = BackfillRequest { from: gap.from, until: gap.until, only: Only::Missing, parallel_max: 1, dry_run: true };
         explanation.backfill = context.engine.would_backfill(id, request).await.then_some(gap);
     }
+    // The record can't show that a success hides a failure, or that a step will never run.
+    let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));
+    explanation.advice.extend(warnings.map(|warning| format!("Check the job as it is now. {warning}")));
     Ok(Some(explanation))
 }
 
