@@ -94,7 +94,7 @@ impl Healths {
 
     /// Remembers a success while older work of its job is open. Returns whether one is remembered.
     pub(crate) fn keep_order(&mut self, job: JobId, done: Option<UnixMs>, oldest_open: Option<UnixMs>) -> bool {
-        if let Some(done) = done.filter(|done| self.is_ahead(*done, oldest_open)) {
+        if let Some(done) = done.filter(|done| self.is_ahead(job, *done, oldest_open)) {
             let newest = self.ahead.entry(job).or_insert(done);
             *newest = done.max(*newest);
         }
@@ -102,13 +102,14 @@ impl Healths {
     }
 
     pub(crate) fn forget_order(&mut self, job: JobId, oldest_open: Option<UnixMs>) {
-        if self.ahead.get(&job).is_some_and(|done| !self.is_ahead(*done, oldest_open)) {
+        if self.ahead.get(&job).is_some_and(|done| !self.is_ahead(job, *done, oldest_open)) {
             self.ahead.remove(&job);
         }
     }
 
-    fn is_ahead(&self, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
-        self.is_recalling || self.is_heir() || oldest_open.is_some_and(|open| open < done)
+    /// An answer from the history lacks the successes since it was read, so they are kept until it has come.
+    fn is_ahead(&self, job: JobId, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
+        self.is_recalling || self.is_heir() || self.doubted.contains_key(&job) || oldest_open.is_some_and(|open| open < done)
     }
 
     /// Takes over a trouble from the past, unless a later success has ended it. Returns whether it is new to the ledger.

@@ -69,12 +69,17 @@ impl Ledger {
             OccurrenceCommand::Recall { jobs, is_last } => inherit::from_history(self, jobs, is_last),
             OccurrenceCommand::Remind { at, jobs } => jobs.into_iter().for_each(|job| clock::remind(self, at, job)),
             OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
-            OccurrenceCommand::NewestDone(jobs) => jobs.into_iter().for_each(|(job, done)| self.work.health.settle(job, done)),
+            OccurrenceCommand::NewestDone(jobs) => jobs.into_iter().for_each(|(job, done)| settle(self, turn, job, done)),
             OccurrenceCommand::Lost { at, work, is_last } => inherit::from_lost_ledger(self, turn, at, work, is_last),
             OccurrenceCommand::Gaps { at, gaps } => inherit::from_gaps(self, turn, at, gaps),
         }
         Reply::Done
     }
+}
+
+fn settle(ledger: &mut Ledger, turn: &mut Turn, job: JobId, done: Option<UnixMs>) {
+    ledger.work.health.settle(job, done);
+    turn.ahead.push((job, ledger.root_of(job)));
 }
 
 fn await_need(ledger: &mut Ledger, turn: &mut Turn, run: RunId, job: JobId, awaited: Awaited) {
