@@ -148,7 +148,9 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
         }
         shoot(&browser, shots.as_deref(), name);
         browser.resize(NARROWEST, 800);
-        browser.eval("document.querySelectorAll('main .actions :is(button, .button):not(.quiet)').forEach(one => one.append('name'.repeat(20)))");
+        browser.eval(
+            "document.querySelectorAll('main .actions :is(button, .button):not(.quiet)').forEach(one => one.append('name'.repeat(20)))",
+        );
         if browser.eval("document.documentElement.scrollWidth > innerWidth") == true {
             wrong.push(format!("{name} is wider than a phone with long labels: {:#}", browser.eval(widest)));
         }

@@ -132,8 +132,11 @@ impl<'a> Checks<'a> {
             let later = Vec::from_iter(earlier.extract_if(.., |it| it.moved_from.unwrap_or(it.due) > time));
             // A calendar can merge a fire into the next run, or into an earlier one, whose command is told so.
             let mut newest = earlier.first().into_iter().chain(later.last().filter(|it| it.is_range));
-            if let Some(merged) = newest.find(|it| it.cause == "superseded").map(|it| it.due) {
-                let next = later.into_iter().rfind(|it| it.cause != "superseded");
+            // A step for failures shows such a fire as not needed, so only its root names the cause.
+            let of_root = self.shown_of(truth.root(needed));
+            let is_merged = |it: &&Shown| of_root.iter().chain([it]).any(|shown| shown.due == it.due && shown.cause == "superseded");
+            if let Some(merged) = newest.find(|it| is_merged(it)).map(|it| it.due) {
+                let next = later.into_iter().rfind(|it| !is_merged(it));
                 let told = earlier.iter().copied().filter(|it| truth.tries(needed, it.due).iter().any(|it| it.moved_from >= Some(merged)));
                 let done = told.chain(next).find(|it| truth.is_done(needed, it.due, Proof::By(command.started)));
                 earlier.splice(..0, done);
