@@ -20,6 +20,17 @@ const NARROW: u32 = 390;
 /// The minimum width that a page must support.
 const NARROWEST: u32 = 360;
 
+/// A menu beyond the left edge does not widen the page.
+const MENUS_OFF_SCREEN: &str = "[...document.querySelectorAll('details.menu')].filter(menu => {
+    menu.open = true
+    const { left, right } = menu.querySelector('div').getBoundingClientRect()
+    menu.open = false
+    return left < 0 || right > innerWidth
+}).map(menu => menu.innerText)";
+const LENGTHEN_NAMES: &str =
+    "document.querySelectorAll('main :is(h1:not(.brand), h2, bdi, p code, .say code, .actions :is(button, .button):not(.quiet))')
+    .forEach(one => one.append('_name'.repeat(12)))";
+
 /// Pages have their longest labels if the day of a job is not that of the reader, who has UTC.
 fn zone_of_another_day() -> &'static str {
     if jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).hour() < 11 { "Etc/GMT+12" } else { "Etc/GMT-14" }
@@ -148,11 +159,12 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
         }
         shoot(&browser, shots.as_deref(), name);
         browser.resize(NARROWEST, 800);
-        browser.eval(
-            "document.querySelectorAll('main .actions :is(button, .button):not(.quiet)').forEach(one => one.append('name'.repeat(20)))",
-        );
+        if browser.eval(MENUS_OFF_SCREEN) != json!([]) {
+            wrong.push(format!("{name} has menus that leave the screen of a phone: {:#}", browser.eval(MENUS_OFF_SCREEN)));
+        }
+        browser.eval(LENGTHEN_NAMES);
         if browser.eval("document.documentElement.scrollWidth > innerWidth") == true {
-            wrong.push(format!("{name} is wider than a phone with long labels: {:#}", browser.eval(widest)));
+            wrong.push(format!("{name} is wider than a phone with long names: {:#}", browser.eval(widest)));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
