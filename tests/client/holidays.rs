@@ -267,14 +267,19 @@ fn a_column_of_regions_is_warned_of_in_a_short_list_and_one_that_repeats_date_or
     let place = Place::new();
     let server = place.start();
     let shell = Shell::new(&server);
-    // Three Mondays and a Friday.
-    let days = ["2060-03-01;Labour Day", "2060-03-08;Canberra Day", "2060-08-02;Picnic Day", "2060-09-24;Final Eve"];
+    // The fourth is a Friday, and the others are Mondays.
+    let days =
+        ["2060-03-01;Labour Day", "2060-03-08;Canberra Day", "2060-08-02;Picnic Day", "2060-09-24;Final Eve", "2060-12-27;Christmas"];
     let wrong = [
         (&["wa", "act"][..], true),
         (&["AU-WA", "AU-ACT", "AU-NT, AU-SA", "AU-VIC"], true),
         (&["wa", "wa", "nt"], true),
         (&["", "", "NT", ""], true),
         (&["Western", "Western", "Northern"], true),
+        (&["", "", "Northern Territory", "Victoria", ""], true),
+        (&["LD", "CD", "PD", "FE", "XM"], false),
+        (&["H-1", "H-2", "H-3", "H-4", "H-5"], false),
+        (&["Tag der Arbeit", "", "Picknicktag", "Vorabend"], false),
         (&["Mo", "Mo", "Mo", "Fr"], false),
         (&["Monday", "Monday", "Mondy", "Friday"], false),
         (&["Mar", "Mar", "Aug", "Sep"], false),

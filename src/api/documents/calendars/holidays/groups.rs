@@ -12,10 +12,13 @@ use chrono_flow_model::{Code, Date, Warning};
 const LABEL_CHARS_MAX: usize = 40;
 /// The longest part of a region's code in ISO 3166.
 const CODE_CHARS_MAX: usize = 3;
+/// If this many holidays each have a code of their own, the codes are ids.
+const IDS_MIN: usize = 5;
 /// The most groups that are shown for one way of grouping, and the most names for each.
 const GROUPS_SHOWN: usize = 12;
 const NAMES_SHOWN: usize = 3;
 const WAYS_SHOWN: usize = 3;
+const DESCRIPTION: &str = "description";
 const MARK: &str = "mark";
 pub const DIVISION: &str = "division";
 const DASHES: [&str; 3] = [" - ", " – ", " — "];
@@ -39,7 +42,7 @@ impl Tag {
         let is_label = |text: &&str| text.chars().count() <= LABEL_CHARS_MAX && !text.contains(|c: char| c.is_ascii_digit());
         let line = text.lines().next().unwrap_or_default();
         let end = DASHES.iter().chain(&[":", ". "]).filter_map(|separator| line.find(separator)).min().unwrap_or(line.len());
-        Tag::new("description", Some(line[..end].trim_end_matches('.')).filter(is_label).unwrap_or_default())
+        Tag::new(DESCRIPTION, Some(line[..end].trim_end_matches('.')).filter(is_label).unwrap_or_default())
     }
 
     /// A sign before a name, a remark in brackets at one of its ends, or its part before a dash.
@@ -134,11 +137,13 @@ fn is_telling(by: &str, groups: &BTreeMap<String, Group>) -> bool {
     let labelled = || groups.iter().filter(|(value, _)| !value.is_empty());
     let names = groups.values().flat_map(|group| &group.names).collect::<BTreeSet<_>>().len();
     let is_shared = labelled().any(|(_, group)| group.names.len() > 1) && groups.len() < names;
-    let has_codes = labelled().all(|(value, _)| is_code(value));
+    let has_codes = labelled().all(|(value, _)| is_code(value)) && (groups.len() != names || names < IDS_MIN);
+    // A description is also without a value if it is too long for a label.
+    let marks_some = by != DESCRIPTION && groups.get("").is_some_and(|plain| plain.names.len() * 2 > names);
     let is_of_date = repeats(groups, |date| date.weekday() as i16)
         || groups.keys().any(|value| dates::is_month(value)) && repeats(groups, |date| date.civil().month().into())
         || groups.keys().all(|value| value.len() == 4) && repeats(groups, |date| date.civil().year());
-    [MARK, DIVISION].contains(&by) || (is_shared || has_codes) && !is_of_date
+    [MARK, DIVISION].contains(&by) || marks_some || (is_shared || has_codes) && !is_of_date
 }
 
 /// As in `nt` and `DE-BY, DE-SN`. Such a value names a kind, even if only one holiday has it.
