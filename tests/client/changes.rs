@@ -166,5 +166,8 @@ fn all_or_nothing_writes_nothing_if_a_document_would_be_refused() {
         has(&left.err, &["nothing is changed"]);
         assert!(!left.out.contains("created") && !left.out.contains("a/new"), "{}", left.out);
     }
+    let viewer = teams.caller(&[("viewer", "a")]).shell;
+    let left = viewer.run_with_input(&["apply", "-f", "-", "--all-or-nothing"], "{name: a/new, command: date}");
+    assert!(left.code == 1 && left.err.contains("nothing is changed") && !left.out.contains("a/new"), "{}{}", left.out, left.err);
     has(&apply("").out, &["+ job a/new", "1 created, 1 changed, 1 deleted"]);
 }

@@ -53,7 +53,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     }
     let has_changes = !plan.steps.is_empty();
     if command.dry_run || command.all_or_nothing {
-        let mut rehearsal = rehearsal(api, who, &plan.steps, &there)?;
+        let mut rehearsal = rehearsal(api, who, &plan.steps, &there, command.dry_run)?;
         let mut rehearsed = Summary { is_dry_run: true, ..told.clone() };
         carry_out(screen, &mut plan, &mut rehearsed, |steps, hear| {
             (0..).zip(steps).for_each(|(index, step)| hear(index, rehearsal.take(step).map(|()| 0).map_err(Failure::Failed)));

@@ -159,14 +159,14 @@ pub fn rights(who: &WhoAmI<GrantSummary>) -> Option<Rights> {
 }
 
 /// Reads what a dry run needs to answer in place of the server.
-pub fn rehearsal(api: &Api, who: WhoAmI<GrantSummary>, steps: &[Step], there: &There) -> Result<Rehearsal, Failure> {
+pub fn rehearsal(api: &Api, who: WhoAmI<GrantSummary>, steps: &[Step], there: &There, is_dry_run: bool) -> Result<Rehearsal, Failure> {
     let mut rehearsal = Rehearsal::new(&who.name, there);
     if steps.is_empty() {
         return Ok(rehearsal);
     }
     rehearsal.rights = rights(&who);
     // Such a token is for finding differences, and another one applies them.
-    if rehearsal.rights.take_if(|rights| rights.somewhere() == Some(Role::Viewer)).is_some() {
+    if is_dry_run && rehearsal.rights.take_if(|rights| rights.somewhere() == Some(Role::Viewer)).is_some() {
         note(format_args!("warning: {} may only read, so the server would refuse these changes", who.name));
     }
     if Rehearsal::needs_targets(steps) {
