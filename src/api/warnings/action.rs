@@ -168,7 +168,7 @@ fn hiding_pipe(script: &[Pipeline]) -> Option<(usize, String)> {
             ")" | "}" | "done" | "fi" | "esac" => "a command before the pipe".to_owned(),
             name => quoted(name),
         };
-        let text = format!("A failure of {hidden} is hidden: a pipe has the exit code of its last command, here {}.", quoted(last));
+        let text = format!("A failure of {hidden} would be hidden: a pipe has the exit code of its last command, here {}.", quoted(last));
         (!programs[worker + 1..].iter().any(decides)).then_some((index, text))
     })
 }

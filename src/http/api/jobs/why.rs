@@ -67,7 +67,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     }
     // The record can't show that a success hides a failure, or that a step will never run.
     let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));
-    explanation.advice.extend(warnings.map(|warning| format!("Check the job as it is now. {warning}")));
+    explanation.advice.extend(warnings.map(|warning| format!("Warning about the present job: {warning}")));
     Ok(Some(explanation))
 }
 
