@@ -101,7 +101,7 @@ fn check_requirements() {
     assert!(unshared.is_ok_and(|status| status.success()), "this test needs root, and the right to mount");
 }
 
-/// The crontab for cron. Each command is the number of its line. The last one runs every minute.
+/// The crontab for cron. Each command is the number of its line. The first and the last one run every minute.
 fn crontab(dir: &Path) -> String {
     let mut schedules: Vec<String> = OTHERS.iter().map(|text| (*text).to_owned()).collect();
     for entry in fs::read_dir(PACKAGES).unwrap() {
@@ -114,7 +114,11 @@ fn crontab(dir: &Path) -> String {
     let mut dice = Dice(1);
     schedules.extend((0..RANDOM_SCHEDULES).map(|_| random_schedule(&mut dice)));
     let lines = schedules.iter().enumerate().map(|(number, schedule)| format!("{schedule} root line {number}\n"));
-    format!("SHELL={}/record\n{}* * * * * root {INPUT}\n* * * * * root last\n", dir.display(), lines.collect::<String>())
+    format!(
+        "SHELL={}/record\n* * * * * root first\n{}* * * * * root {INPUT}\n* * * * * root last\n",
+        dir.display(),
+        lines.collect::<String>()
+    )
 }
 
 /// An imported job.
@@ -161,9 +165,11 @@ impl Cron {
 
     /// The commands of its first minute: the minute, and each command with its input.
     fn ran(mut self) -> (UnixMs, BTreeMap<String, String>) {
-        eventually("cron runs the last line, and all before it have ended", || {
+        // cron starts the lines from the last to the first, and can be without a child between two of them.
+        eventually("cron has started all lines, and they have ended", || {
             assert_eq!(self.process.try_wait().unwrap(), None, "cron goes on");
-            (self.runs().iter().any(|(_, command, _)| command == "last") && !has_children(self.process.id())).then_some(())
+            let has_run = |line: &str| self.runs().iter().any(|(_, command, _)| command == line);
+            (has_run("first") && has_run("last") && !has_children(self.process.id())).then_some(())
         });
         let runs = self.runs();
         let minute = runs.iter().filter(|(_, command, _)| command == "last").map(|(minute, ..)| *minute).min().unwrap();
@@ -219,5 +225,5 @@ fn imported_jobs_are_due_when_cron_runs_them() {
         assert_eq!(due, ran, "at {minute}");
         seen += ran.len();
     }
-    assert!(seen > 5 * CLOCKS, "too little was due to say anything: {seen}");
+    assert!(seen > 6 * CLOCKS, "too little was due to say anything: {seen}");
 }
