@@ -228,7 +228,7 @@ fn a_late_success_counts_if_the_repair_of_its_flow_never_starts() {
         let lost = world.create(step("s", "r"), HANGS);
         let (run, flow) = lose(&mut world, lost);
         for number in 1..=repairs {
-            repair(&mut world, flow, if is_repeat { RepairAction::RepeatFrom(root) } else { RepairAction::Resume { from: None } });
+            repair(&mut world, flow, if is_repeat { RepairAction::RepeatFrom(vec![root]) } else { RepairAction::Resume { from: None } });
             if is_during_repair && number == repairs {
                 close(&mut world, &run, RunState::Succeeded);
                 world.ledger = Ledger::decode(&world.ledger.encode()).unwrap();

@@ -1,12 +1,12 @@
 //! The commands for repairs, health and `needs` (PROTOCOL K). Formats of level 7.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::groups::Group;
 use crate::occurrences::Awaited;
-use chrono_flow_model::{JobHealth, JobId, Move, Revision, Run, RunId, UnixMs, Values, Verdict};
+use chrono_flow_model::{JobHealth, JobId, Move, Revision, Run, RunId, UnixMs, Values, Verdict, WorkerId};
 
 use super::request::Request;
 use super::skip::Skip;
@@ -43,6 +43,12 @@ pub enum OccurrenceCommand {
     Gaps {
         at: UnixMs,
         gaps: Vec<Gap>,
+    },
+    /// Cancels a flow that has final steps. A second request also stops those (PROTOCOL I10).
+    CancelFlow {
+        at: UnixMs,
+        request: Request,
+        flow: RunId,
     },
 }
 
@@ -94,10 +100,10 @@ pub enum RepairAction {
     Resume {
         from: Option<JobId>,
     },
-    RepeatFrom(JobId),
-    RepeatOnly(JobId),
+    RepeatFrom(Vec<JobId>),
+    RepeatOnly(Vec<JobId>),
     MarkDone {
-        job: JobId,
+        jobs: Vec<JobId>,
         note: String,
         values: Values,
     },
@@ -115,14 +121,27 @@ pub struct PastFlow {
     /// The last backfill of this time. The work has its day in the zone of that.
     pub found_by: Option<RunId>,
     pub is_manual: bool,
+    /// The worker for `same_worker`.
+    pub worker: Option<WorkerId>,
+    /// The steps that have succeeded in an earlier try, and were not idle.
+    pub had_work: BTreeSet<JobId>,
 }
 
 impl RepairAction {
-    /// The step that the request names.
-    pub fn job(&self) -> Option<JobId> {
+    /// The steps that the request names.
+    pub fn jobs(&self) -> &[JobId] {
         match self {
-            RepairAction::Resume { from } => *from,
-            RepairAction::RepeatFrom(job) | RepairAction::RepeatOnly(job) | RepairAction::MarkDone { job, .. } => Some(*job),
+            RepairAction::Resume { from } => from.as_slice(),
+            RepairAction::RepeatFrom(jobs) | RepairAction::RepeatOnly(jobs) | RepairAction::MarkDone { jobs, .. } => jobs,
         }
+    }
+
+    /// The first of them.
+    pub fn job(&self) -> Option<JobId> {
+        self.jobs().first().copied()
+    }
+
+    pub fn marks(&self, job: JobId) -> bool {
+        matches!(self, RepairAction::MarkDone { jobs, .. } if jobs.contains(&job))
     }
 }

@@ -35,6 +35,11 @@ impl Member {
         Some(self.last.filter(|last| last.verdict().result.has_run()).unwrap_or(end))
     }
 
+    /// Whether its newest try has succeeded and was not idle, or shows that an earlier one was so.
+    pub(crate) fn has_found_work(&self) -> bool {
+        self.last.is_some_and(|last| last.verdict() == Verdict::DONE || last.reason == Some(Reason::WorkGone))
+    }
+
     pub(crate) fn verdict(&self) -> Verdict {
         self.counted().map_or(Verdict::OPEN, |end| end.verdict())
     }
@@ -44,7 +49,7 @@ impl FlowState {
     pub fn verdicts(&self, id: RunId, flow: &Group) -> Vec<Verdict> {
         Verdict::of_steps(flow.members.iter().zip(0..).map(|(member, step)| {
             let is_marked =
-                self.rounds.get(&id).is_some_and(|round| matches!(round.kind, RoundKind::MarkDone { step: marked, .. } if marked == step));
+                self.rounds.get(&id).is_some_and(|round| matches!(&round.kind, RoundKind::MarkDone { steps, .. } if steps.contains(&step)));
             let own = if is_marked && member.has_succeeded() {
                 Verdict::new(OccurrenceResult::Done, Cause::MarkedDone)
             } else {
@@ -92,7 +97,8 @@ impl Group {
             return (end.state, end.reason);
         }
         if self.members.iter().any(|part| part.has_succeeded()) {
-            return (RunState::Succeeded, None);
+            let is_idle = self.ends().all(|end| end.verdict() != Verdict::DONE);
+            return (RunState::Succeeded, is_idle.then_some(Reason::Idle));
         }
         // All parts are excused.
         let reason = self.skipped_parts().filter_map(|end| end.reason).find(|reason| *reason != Reason::Drained);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::packed::PackedJob;
-use chrono_flow_model::{JobId, Run, RunId, UnixMs, Values};
+use chrono_flow_model::{JobId, Run, RunId, UnixMs, Values, WorkerId};
 
 use super::group::Group;
 
@@ -27,9 +27,12 @@ pub(crate) struct Round {
     pub overtaken_steps: Vec<JobId>,
     /// The flow came from the history for this round.
     pub is_recalled: bool,
+    pub finals: Finals,
 
     // These stay for later rounds. See `PastFlow`.
     pub is_scheduled: bool,
+    pub worker: Option<WorkerId>,
+    pub had_work: BTreeSet<JobId>,
     pub parameters: BTreeMap<u32, Values>,
     pub moved_from: Option<UnixMs>,
     /// The index at which the last round ended that had run. It orders the flows of one due time, without a clock.
@@ -42,6 +45,18 @@ pub(crate) struct Round {
     pub first_root: Option<PackedJob>,
     /// Only while the repair of a kept flow is open.
     pub unreplaced: Option<Unreplaced>,
+}
+
+/// Whether the final steps of a round run (PROTOCOL I10).
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) enum Finals {
+    /// Only if another command of the round was tried. Otherwise there is nothing to clean up.
+    #[default]
+    AfterWork,
+    /// The repair has selected no other steps.
+    Alone,
+    /// The flow was cancelled a second time.
+    Stopped,
 }
 
 /// A flow as it was before its repair. It comes back if the repair never starts (PROTOCOL K1).
@@ -60,7 +75,7 @@ pub(crate) enum RoundKind {
     Resume,
     Repeat,
     MarkDone {
-        step: u32,
+        steps: BTreeSet<u32>,
         note: String,
     },
 }

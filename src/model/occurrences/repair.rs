@@ -11,11 +11,14 @@ use super::occurrence::Occurrence;
 pub enum RepairRequest {
     /// Runs all steps again.
     Repeat,
-    /// Runs this step again, and all after it.
-    RepeatFrom(JobId),
-    RepeatOnly(JobId),
-    /// Records the work of the run's own step as done. `values` go to later steps.
+    /// Runs these steps again, and all after them.
+    RepeatFrom(Vec<JobId>),
+    /// Runs these steps again, and those between them.
+    RepeatOnly(Vec<JobId>),
+    /// Records work as done. `values` go to later steps.
     MarkDone {
+        /// Empty for the run's own step.
+        steps: Vec<JobId>,
         reason: String,
         values: Values,
     },

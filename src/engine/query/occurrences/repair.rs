@@ -1,12 +1,15 @@
 //! Plans a repeat or a mark: finds the flow to open, and checks that each step will have its values (PROTOCOL K4). Pure.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
+use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
 use chrono_flow_model::{
-    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, WorkerId,
+    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, Verdict,
+    WorkerId,
 };
 
 use super::live::Today;
@@ -70,19 +73,22 @@ impl Planner<'_> {
             return Err(Objection::SeveralTimes(count));
         } else if self.counted(root.job_id).and_then(|run| run.flow.as_ref()).is_some_and(|place| place.step > 0) {
             return Err(Objection::StepsUnknown);
-        } else if self.may_have_lost_steps() && !matches!(asked, RepairRequest::RepeatFrom(job) if job == root.job_id) {
+        } else if self.may_have_lost_steps() && !matches!(&asked, RepairRequest::RepeatFrom(jobs) if jobs.contains(&root.job_id)) {
             return Err(Objection::FlowUnknown);
         }
-        let action = match asked {
-            RepairRequest::Repeat => RepairAction::RepeatFrom(root.job_id),
-            RepairRequest::RepeatFrom(job) => RepairAction::RepeatFrom(job),
-            RepairRequest::RepeatOnly(job) => RepairAction::RepeatOnly(job),
-            RepairRequest::MarkDone { reason, values } => {
-                self.check_mark(run)?;
-                RepairAction::MarkDone { job: run.job_id, note: format!("{author} marked it as done: {reason}"), values }
+        let whole = RepairAction::RepeatFrom(vec![root.job_id]);
+        let mut action = match asked {
+            RepairRequest::RepeatFrom(jobs) if !jobs.contains(&root.job_id) => RepairAction::RepeatFrom(jobs),
+            RepairRequest::Repeat | RepairRequest::RepeatFrom(_) => whole.clone(),
+            RepairRequest::RepeatOnly(jobs) => RepairAction::RepeatOnly(jobs),
+            RepairRequest::MarkDone { .. } if run.is_part() => return Err(Objection::IsPart),
+            RepairRequest::MarkDone { steps, reason, values } => {
+                let jobs = if steps.is_empty() { vec![run.job_id] } else { steps };
+                jobs.iter().try_for_each(|job| self.check_mark(*job))?;
+                RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values }
             }
         };
-        if action.job().is_some_and(|job| !self.ledger.has_job(job)) {
+        if action.jobs().iter().any(|job| !self.ledger.has_job(*job)) {
             return Err(Objection::JobDeleted);
         }
         if let Some(target) = self.starting_target().filter(|_| !matches!(action, RepairAction::MarkDone { .. })) {
@@ -90,7 +96,7 @@ impl Planner<'_> {
         }
 
         // A whole repeat is a new flow by today's edges. Any other repair goes on in the flow that counts.
-        let counting = root.flow_id.filter(|_| action != RepairAction::RepeatFrom(root.job_id));
+        let counting = root.flow_id.filter(|_| action != whole);
         let id = counting.unwrap_or(RunId::at(root.due_at, request.id.as_u128()));
         let kept = self.ledger.group(id);
         let flow = match (kept, counting) {
@@ -100,13 +106,16 @@ impl Planner<'_> {
             (None, Some(_)) => self.recorded_flow(id)?,
             (None, None) => self.new_flow(&action)?,
         };
-        if flow.members.iter().all(|member| Some(member.job) != action.job()) {
+        if action.jobs().iter().any(|job| flow.members.iter().all(|member| member.job != *job)) {
             return Err(Objection::NoSuchStep);
+        }
+        if let RepairAction::RepeatOnly(_) = action {
+            action = RepairAction::RepeatOnly(with_steps_between(&flow, &action));
         }
         let selections = action.select(&flow);
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
-        let defaulted = if let RepairAction::MarkDone { job, values, .. } = &action {
-            self.check_values(&flow, &selections, past.as_ref(), *job, values)?
+        let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
+            self.check_values(&flow, &selections, past.as_ref(), jobs, values)?
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;
             Vec::new()
@@ -115,7 +124,6 @@ impl Planner<'_> {
         let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
             Vec::from_iter(flow.members.iter().zip(&selections).filter(|(step, it)| is_so(step, **it)).map(|(step, _)| self.name(step)))
         };
-        let is_marked = |step: &Member| matches!(action, RepairAction::MarkDone { job, .. } if job == step.job);
         let mut stale = names(&|step, selection| selection == Selection::Stale && !self.is_needless(step.job));
         // The manual run had no later steps, or was dropped before it could start them.
         let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
@@ -129,7 +137,7 @@ impl Planner<'_> {
             stale,
             reused: past.iter().flat_map(|past| self.reused(past, &selections)).collect(),
             paused: names(&|step, selection| {
-                selection.is_selected() && step.job != root.job_id && !is_marked(step) && self.is_paused(step.job)
+                selection.is_selected() && step.job != root.job_id && !action.marks(step.job) && self.is_paused(step.job)
             }),
             command: Some(Repair {
                 at: self.now,
@@ -184,18 +192,16 @@ impl Planner<'_> {
         self.counted(job).is_some_and(|run| run.state == RunState::Succeeded) && !self.family.of(job).is_some_and(is_own)
     }
 
-    fn check_mark(&self, run: &Run) -> Result<(), Objection> {
-        if run.is_part() {
-            return Err(Objection::IsPart);
-        } else if self.root.result == OccurrenceResult::Unknown && self.root.step.is_some() {
+    fn check_mark(&self, job: JobId) -> Result<(), Objection> {
+        if self.root.result == OccurrenceResult::Unknown && self.root.step.is_some() {
             return Err(Objection::StepsUnknown);
-        } else if self.is_done(run.job_id) || self.is_needless(run.job_id) {
+        } else if self.is_done(job) || self.family.of(job).is_some_and(|it| !it.verdict().has_work_left()) {
             let left = self.family.occurrences.iter().filter(|it| it.job_id != self.root.job_id && it.verdict().has_work_left());
             return Err(Objection::DoneAlready(left.map(|it| it.job_name.clone()).collect()));
         }
         // Only its worker can end such a command, and that is silent.
-        let outlives_lease = self.ledger.packed_job(run.job_id).is_some_and(|job| job.head().on_worker_lost == OnWorkerLost::Wait);
-        let lost = self.family.runs.iter().filter(|it| it.job_id == run.job_id && it.reason == Some(Reason::WorkerLost) && outlives_lease);
+        let outlives_lease = self.ledger.packed_job(job).is_some_and(|job| job.head().on_worker_lost == OnWorkerLost::Wait);
+        let lost = self.family.runs.iter().filter(|it| it.job_id == job && it.reason == Some(Reason::WorkerLost) && outlives_lease);
         let is_silent = |worker: &WorkerId| self.ledger.ended_sessions().any(|session| session.worker == *worker);
         lost.filter_map(|it| it.worker_id.clone()).find(is_silent).map_or(Ok(()), |worker| Err(Objection::MayStillRun(worker)))
     }
@@ -225,7 +231,7 @@ impl Planner<'_> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
         let had_steps = !self.root.is_manual || self.family.runs.iter().any(has_steps) || self.may_have_lost_steps();
         let mut steps = self.ledger.new_steps(root.job_id, had_steps);
-        let is_whole = action.job() == Some(root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
+        let is_whole = action.jobs().contains(&root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
         if !is_whole {
             return Err(if steps.iter().any(|step| Some(step.job) == action.job()) {
                 Objection::StepsUnknown
@@ -270,6 +276,14 @@ impl Planner<'_> {
         Group { parameters: (!parameters.is_empty()).then(|| Arc::new(parameters)), ..Group::new(self.root.due_at, members) }
     }
 
+    /// The worker of the last try of the root, or else that of the first step that had one.
+    fn worker(&self) -> Option<WorkerId> {
+        let tried = self.family.runs.iter().filter(|run| run.worker_id.is_some() && Verdict::of_run(run).result.has_run());
+        let placed = tried.map(|run| (run, run.flow.as_deref())).filter(|(_, place)| place.map(|it| it.id) == self.root.flow_id);
+        let free = placed.filter(|(_, place)| place.is_none_or(|it| it.worker.is_none()));
+        free.min_by_key(|(run, place)| (place.map(|it| it.step), Reverse(run.attempt)))?.0.worker_id.clone()
+    }
+
     fn declared(&self, job: JobId) -> BTreeMap<String, Option<String>> {
         self.ledger.job(job).map(|job| job.spec.parameters).unwrap_or_default()
     }
@@ -283,6 +297,8 @@ impl Planner<'_> {
             moved_from,
             found_by: self.family.found_by(),
             is_manual,
+            worker: self.worker(),
+            had_work: self.family.runs.iter().filter(|run| Verdict::of_run(run) == Verdict::DONE).map(|run| run.job_id).collect(),
         };
         // The values of the steps that don't run again went with the flow.
         let has_lost_values = flow.members.iter().zip(selections).any(|(step, it)| step.has_succeeded() && !it.is_selected());
@@ -302,8 +318,8 @@ impl Planner<'_> {
             if self.is_stale(flow, selections, step, run) {
                 gone.extend(std::mem::take(&mut known).into_keys());
             }
-            if let RepairAction::MarkDone { job, values, .. } = action {
-                gone.retain(|name| !values.contains_key(name) && *job != step.job && !self.is_for_failure_of(flow, step, *job));
+            if let RepairAction::MarkDone { jobs, values, .. } = action {
+                gone.retain(|name| !values.contains_key(name) && !jobs.contains(&step.job) && !self.is_for_failure_of(flow, step, jobs));
             }
             // A later resume can run any step that has work left.
             if let Some(name) = gone.pop().filter(|_| selection.is_selected() || !step.has_succeeded() && !self.is_needless(step.job)) {
@@ -328,8 +344,9 @@ impl Planner<'_> {
         false
     }
 
-    fn is_for_failure_of(&self, flow: &Group, step: &Member, parent: JobId) -> bool {
-        step.after.iter().any(|edge| edge.on == On::Failure && flow.members.get(edge.step as usize).is_some_and(|it| it.job == parent))
+    fn is_for_failure_of(&self, flow: &Group, step: &Member, parents: &[JobId]) -> bool {
+        let is_parent = |number: u32| flow.members.get(number as usize).is_some_and(|it| parents.contains(&it.job));
+        step.after.iter().any(|edge| edge.on == On::FlowFailure || edge.on == On::Failure && is_parent(edge.step))
     }
 
     /// The parameters that a step had or would have had, and the names of those that the history can't tell.
@@ -340,12 +357,18 @@ impl Planner<'_> {
         let is_unchanged = self.ledger.packed_job(step.job).is_some_and(|job| job.head().revision == run.job_revision);
         // A parent that fails writes no values. So its roll-back gets what the parent was given.
         let failing = step.after.iter().filter(|edge| edge.on == On::Failure && step.after.len() == 1);
-        let parent = failing.filter_map(|edge| self.counted(flow.members.get(edge.step as usize)?.job)).find(has_started);
+        // A final step gets what another final step was given, or else the last step before it.
+        let number = run.flow.as_ref().map_or(0, |place| place.step as usize);
+        let sources =
+            failing.map(|edge| edge.step as usize).chain(flow.sources_of_final(number).rev()).filter_map(|it| flow.members.get(it));
+        let is_twin =
+            |other: &&Arc<Member>| step.stage().is_final() && other.stage().is_final() && split(&other.name).0 == split(&step.name).0;
+        let sources = flow.members.iter().filter(is_twin).chain(sources).filter_map(|source| self.counted(source.job));
+        let sources = Vec::from_iter(sources.filter(has_started));
         let of_parent = |name: &String| {
-            parent?
-                .parameters
-                .get(name)
-                .filter(|value| parent.is_some_and(|it| self.declared(it.job_id).get(name) != Some(&Some((*value).clone()))))
+            sources
+                .iter()
+                .find_map(|it| it.parameters.get(name).filter(|value| self.declared(it.job_id).get(name) != Some(&Some((*value).clone()))))
         };
 
         let mut known = Values::new();
@@ -366,7 +389,7 @@ impl Planner<'_> {
         flow: &Group,
         selections: &[Selection],
         past: Option<&PastFlow>,
-        marked: JobId,
+        marked: &[JobId],
         values: &Values,
     ) -> Result<Vec<String>, Objection> {
         let later = || {
@@ -374,7 +397,7 @@ impl Planner<'_> {
                 .iter()
                 .zip(0..)
                 .zip(selections)
-                .filter(|((step, _), it)| it.is_selected() && step.job != marked)
+                .filter(|((step, _), it)| it.is_selected() && !marked.contains(&step.job))
                 .map(|(step, _)| step)
         };
         if let Some(name) = values.keys().find(|name| later().all(|(step, _)| !self.declared(step.job).contains_key(*name))) {
@@ -382,7 +405,7 @@ impl Planner<'_> {
         }
         // Earlier steps have not written their values either, so a default would be a guess.
         let is_ahead =
-            flow.members.iter().any(|step| step.job == marked && step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)));
+            flow.members.iter().any(|step| marked.contains(&step.job) && step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)));
         let mut defaulted = BTreeSet::new();
         for (step, number) in later().filter(|(step, _)| !self.is_for_failure_of(flow, step, marked) && !self.is_needless(step.job)) {
             let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
@@ -398,6 +421,24 @@ impl Planner<'_> {
         }
         Ok(Vec::from_iter(defaulted))
     }
+}
+
+/// The named steps, and all on a path between two of them. Without those, the later step would not wait for the earlier one.
+fn with_steps_between(flow: &Group, action: &RepairAction) -> Vec<JobId> {
+    let mut selections = action.select(flow);
+    let mut jobs = Vec::new();
+    for (number, step) in flow.members.iter().enumerate().rev() {
+        if action.jobs().contains(&step.job) || selections[number].is_selected() && !step.stage().is_final() {
+            jobs.push(step.job);
+            for edge in &step.after {
+                if let Some(parent @ Selection::Stale) = selections.get_mut(edge.step as usize) {
+                    *parent = Selection::Anew;
+                }
+            }
+        }
+    }
+    jobs.reverse();
+    jobs
 }
 
 fn member_of(run: &Run, end: End) -> Arc<Member> {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use crate::apply::occurrences::Ends;
 use crate::apply::turn::Turn;
 use crate::command::Effect;
-use crate::groups::{Broken, Group, GroupId, Member, RoundKind, Seat, derived_id};
+use crate::groups::{Broken, Group, GroupId, Member, Obstacle, RoundKind, Seat, derived_id};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger};
+use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Stage, Trigger};
 
 use super::late::spared;
 use super::result::GroupTurn;
@@ -33,12 +33,14 @@ impl GroupTurn<'_, '_> {
     fn go_on(&mut self) -> Result<(), Broken> {
         let Some(group) = self.ledger.flows.group_mut(self.id).filter(|group| group.ended_at.is_none()) else { return Ok(()) };
         group.halt_if_failing();
-        let open = group.open_runs();
+        let mut open = group.open_runs();
         let mut room = group.room(open.len());
 
         // A cancellation stops running members. Any other stop takes back only those that have not started.
         match group.stop {
             Some((RunState::Cancelled, reason)) => {
+                let stage = |run: &RunId| self.ledger.membership(*run).map(|place| Stage::of(&place.after));
+                open.retain(|run| !stage(run).is_some_and(|stage| self.ledger.flows.is_owed(self.id.flow, stage)));
                 open.into_iter().for_each(|run| drop(self.ledger.cancel_run(self.turn, self.at, run, reason)))
             }
             Some((_, reason)) => open.into_iter().for_each(|run| self.ledger.recall(self.turn, self.at, run, reason)),
@@ -59,10 +61,14 @@ impl GroupTurn<'_, '_> {
     /// Opens the run of a member, and ends it at once if it must not start.
     fn release(&mut self, number: usize) -> Result<RunId, Broken> {
         let (run, membership) = self.next_run(number)?;
+        if Stage::of(&membership.after).is_final() {
+            // The round learns only from this that a command was tried.
+            Ends(self.ledger).judge(self.turn);
+        }
         let group = self.ledger.flows.group(self.id)?;
         let member = group.member(number)?;
-        let is_done = self.ledger.flows.is_resumed((self.id, number)) && member.last.is_some_and(|last| last.state == RunState::Succeeded);
-        let objection = self.mark(number).or(self.objection(group, member, &run)).or(is_done.then(|| spared(self.at)));
+        let done = member.last.filter(|last| last.state == RunState::Succeeded && self.ledger.flows.is_resumed((self.id, number)));
+        let objection = self.mark(number).or(self.objection(group, member, &run)).or(done.map(|lost| spared(self.at, lost)));
         // Later steps get their parameters at the gate.
         let given = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0);
 
@@ -97,7 +103,7 @@ impl GroupTurn<'_, '_> {
 
         let trigger = match ledger.flows.rounds.get(&id.flow).map(|round| &round.kind) {
             _ if part.is_some() => Trigger::FanOut,
-            Some(RoundKind::MarkDone { step: marked, .. }) if *marked == step => Trigger::MarkDone,
+            Some(RoundKind::MarkDone { steps, .. }) if steps.contains(&step) => Trigger::MarkDone,
             Some(RoundKind::Repeat) => Trigger::Repeat,
             _ if member.last.is_some() => Trigger::Resume,
             _ => Trigger::After,
@@ -128,8 +134,8 @@ impl GroupTurn<'_, '_> {
 
     /// The end of a step that somebody marks as done.
     fn mark(&self, number: usize) -> Option<Outcome> {
-        let RoundKind::MarkDone { step, note } = &self.ledger.flows.rounds.get(&self.id.flow)?.kind else { return None };
-        let is_marked = self.id.step.is_none() && *step as usize == number;
+        let RoundKind::MarkDone { steps, note } = &self.ledger.flows.rounds.get(&self.id.flow)?.kind else { return None };
+        let is_marked = self.id.step.is_none() && steps.contains(&(number as u32));
         is_marked.then(|| Outcome { error: Some(note.clone()), ..Outcome::unstarted(RunState::Succeeded, None, self.at) })
     }
 
@@ -137,15 +143,23 @@ impl GroupTurn<'_, '_> {
     fn objection(&self, group: &Group, member: &Member, run: &OpenRun) -> Option<Outcome> {
         let GroupTurn { ref ledger, at, .. } = *self;
         let skip = |reason, error| Some(Outcome { error, ..Outcome::unstarted(RunState::Skipped, Some(reason), at) });
-        if let Some((state, reason)) = group.stop.filter(|(_, reason)| *reason != Reason::Upstream) {
+        let is_owed = ledger.flows.is_owed(self.id.flow, member.stage());
+        if let Some((state, reason)) = group.stop.filter(|(_, reason)| *reason != Reason::Upstream && !is_owed) {
             return Some(Outcome::unstarted(state, Some(reason), at));
         }
-        if let Some((parent, end)) = group.broken_edge(member) {
-            let name = ledger.jobs.get(&parent.job).map_or(&*parent.name, |job| job.head().name);
-            return skip(Reason::Upstream, Some(format!("`{name}` {}", end.in_the_past())));
-        }
-        if group.stop.is_some() {
-            return skip(Reason::Upstream, Some("the root of its flow was skipped".into()));
+        let upstream = match group.obstacle(member) {
+            Some(Obstacle::Parent(parent, end)) => {
+                let name = ledger.jobs.get(&parent.job).map_or(&*parent.name, |job| job.head().name);
+                Some(format!("`{name}` {}", end.in_the_past()))
+            }
+            Some(Obstacle::Idle) => Some("an earlier step had nothing to do".into()),
+            Some(Obstacle::NoFailure) => Some("its flow has not failed".into()),
+            None if is_owed => None,
+            None if group.stop.is_some() => Some("the root of its flow was skipped".into()),
+            None => member.stage().is_final().then(|| "no step before it has started".into()),
+        };
+        if upstream.is_some() {
+            return skip(Reason::Upstream, upstream);
         }
         let Some(job) = ledger.jobs.get(&member.job) else { return skip(Reason::Deleted, None) };
         if let Some(parent) = &member.missing_parent {

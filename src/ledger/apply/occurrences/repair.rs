@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::{PastFlow, Repair, RepairAction, Reply, Request, Unfit};
-use crate::groups::{Group, GroupId, Member, Round, RoundKind};
+use crate::groups::{Finals, Group, GroupId, Member, Round, RoundKind};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -17,6 +17,12 @@ impl Ledger {
     #[doc(hidden)]
     pub fn has_repaired(&self, request: &Request) -> bool {
         self.has_made(request) && matches!(self.requests.get(&request.id), Some((_, RequestResult::Resumed)))
+    }
+
+    /// The parent or the open run that keeps a repair from beginning now. It lets a plan say so.
+    #[doc(hidden)]
+    pub fn obstacle_to(&self, repair: &Repair) -> Option<Unfit> {
+        check(self, repair).err().filter(|unfit| matches!(unfit, Unfit::ParentNotDone | Unfit::Overlaps))
     }
 
     /// Whether a recent repair has done all the work of a job's root for this time.
@@ -84,14 +90,27 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
         (None, Some(_)) => return Err(Unfit::NoSuchStep),
         (None, None) => return Err(Unfit::NotKept),
     };
-    let named = repair.action.job().map(|job| flow.members.iter().find(|member| member.job == job).ok_or(Unfit::NoSuchStep)).transpose()?;
+    if repair.action.jobs().iter().any(|job| flow.members.iter().all(|member| member.job != *job)) {
+        return Err(Unfit::NoSuchStep);
+    }
+    let selections = repair.action.select(&flow);
+    // A step that follows another selected one is judged at its turn.
+    let follows = |step: &Member| {
+        let mut earlier = step.after.iter().map(|edge| edge.step as usize).chain(0..flow.before(step.stage()).len());
+        earlier.any(|number| selections.get(number).is_some_and(|it| it.is_selected()))
+    };
+    let mut named = flow.members.iter().filter(|step| repair.action.jobs().contains(&step.job));
     if matches!(repair.action, RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_))
-        && named.is_some_and(|step| flow.broken_edge(step).is_some())
+        && named.any(|step| !follows(step) && flow.obstacle(step).is_some())
     {
         return Err(Unfit::ParentNotDone);
     }
-    let marks = usize::from(matches!(repair.action, RepairAction::MarkDone { .. }));
-    let runs_nothing = marks > 0 && repair.action.select(&flow).into_iter().filter(|step| step.is_selected()).count() == marks;
+    let has_run = |step: &&Arc<Member>| step.stage().is_final() && step.verdict().result.has_run();
+    if let Some(step) = flow.members.iter().find(has_run).filter(|_| repair.action.job().is_none()) {
+        return Err(Unfit::FinalStepRan(step.job));
+    }
+    let marks = flow.members.iter().filter(|step| repair.action.marks(step.job)).count();
+    let runs_nothing = marks > 0 && selections.iter().filter(|step| step.is_selected()).count() == marks;
     if !runs_nothing && ledger.jobs.get(&flow.job()).is_some_and(|root| ledger.is_blocked(flow.job(), root.head().overlap)) {
         return Err(Unfit::Overlaps);
     }
@@ -104,10 +123,9 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
 
 /// The rest of a fan-out gets the values that its other parts had. Later steps would get the newer ones.
 fn check_values(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Unfit> {
-    let is_marked = |step: &Member| matches!(repair.action, RepairAction::MarkDone { job, .. } if job == step.job);
     let mut steps = flow.members.iter().zip(repair.action.select(flow)).zip(0..);
     let outdated = steps.find(|((step, selection), number)| {
-        *selection == Selection::Rest && !is_marked(step) && ledger.flows.has_outdated_parts(repair.flow, flow, *number)
+        *selection == Selection::Rest && !repair.action.marks(step.job) && ledger.flows.has_outdated_parts(repair.flow, flow, *number)
     });
     outdated.map_or(Ok(()), |((step, _), _)| Err(Unfit::ValuesChanged(step.job)))
 }
@@ -146,7 +164,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
             ledger.flows.stop_keeping(ended_at, id);
             round.unreplaced = ledger.flows.unreplaced(id);
         }
-        (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, .. })) => {
+        (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, worker, had_work, .. })) => {
             // After a snapshot, a group without an end would count as open.
             let ended = |parts: Group| Arc::new(Group { ended_at: Some(at), ..parts });
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), ended(parts))));
@@ -157,16 +175,28 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
                 parameters,
                 moved_from,
                 found_by,
+                worker,
+                had_work,
                 ..round
             };
         }
         (None, None) => {}
     }
-    round.kind = if matches!(action, RepairAction::Resume { .. }) { RoundKind::Resume } else { RoundKind::Repeat };
+    round.kind = match &action {
+        RepairAction::Resume { .. } => RoundKind::Resume,
+        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) => RoundKind::Repeat,
+        RepairAction::MarkDone { note, .. } => {
+            let marked = flow.members.iter().zip(0..).filter(|(member, _)| action.marks(member.job));
+            RoundKind::MarkDone { steps: marked.map(|(_, step)| step).collect(), note: note.clone() }
+        }
+    };
     round.judged.clear();
     round.resumed.clear();
+    round.had_work.extend(flow.members.iter().filter(|step| step.has_found_work()).map(|step| step.job));
 
     let selections = action.select(&flow);
+    let has_other_work = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !step.stage().is_final());
+    round.finals = if has_other_work { Finals::AfterWork } else { Finals::Alone };
     for ((member, selection), step) in flow.members.iter_mut().zip(selections).zip(0..) {
         if !selection.is_selected() {
             round.judged.extend((step > 0).then_some(step));
@@ -181,8 +211,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
             round.resumed.insert(step);
         }
         match &action {
-            RepairAction::MarkDone { job, note, values } if *job == member.job => {
-                round.kind = RoundKind::MarkDone { step, note: note.clone() };
+            RepairAction::MarkDone { values, .. } if action.marks(member.job) => {
                 member.values.extend(values.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
                 ledger.flows.groups.remove(&GroupId::of_parts(id, step));
             }

@@ -30,14 +30,17 @@ impl RepairAction {
         let mut steps: Vec<Selection> = Vec::new();
         for member in &flow.members {
             let parents = member.after.iter().filter_map(|edge| steps.get(edge.step as usize)).copied().max();
-            steps.push(self.select_step(flow, member, parents.unwrap_or(Selection::Kept)));
+            // A final step runs anew after any other work (PROTOCOL I10).
+            let follows_work = steps[..flow.before(member.stage()).len()].iter().any(|step| step.is_selected());
+            let is_anew = follows_work && !mutation::is(Mutation::KeepsFinalStep);
+            steps.push(if is_anew { Selection::Anew } else { self.select_step(flow, member, parents.unwrap_or(Selection::Kept)) });
         }
         steps
     }
 
     /// `parents` is the highest selection among them.
     fn select_step(&self, flow: &Group, step: &Member, parents: Selection) -> Selection {
-        let is_named = self.job() == Some(step.job);
+        let is_named = self.jobs().contains(&step.job);
         let follows = parents > Selection::Kept;
         // Nothing has changed for a step that an edge has ruled out.
         let is_ruled_out =

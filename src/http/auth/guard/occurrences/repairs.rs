@@ -2,7 +2,7 @@
 
 use crate::auth::guard::checks::{EngineGuard, Outcome};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
-use chrono_flow_engine::api::{EngineError, FlowError, Requester};
+use chrono_flow_engine::api::{EngineError, FlowError, RepairPlan, Requester};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
 use chrono_flow_model::{Occurrence, RepairRequest, Repaired, Role, RunId, Values};
@@ -12,7 +12,7 @@ const SELECTED: &str = "all steps that would run";
 impl EngineGuard {
     /// If the caller may not see the root, the answer has the occurrence of the run's own job.
     pub async fn repair(&self, run: RunId, request: RepairRequest, requester: Requester) -> Outcome<Repaired> {
-        if let RepairRequest::MarkDone { reason, values } = &request {
+        if let RepairRequest::MarkDone { reason, values, .. } = &request {
             check_mark(reason, values)?;
         }
         let engine = self.engine.get()?;
@@ -37,17 +37,28 @@ impl EngineGuard {
         Ok(Repaired { occurrence, flow_id, stale, paused, reused, defaulted })
     }
 
+    /// The plan that `repair` would follow now, without its command. Its `root` is the occurrence of the run's own job.
+    pub async fn preview_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<RepairPlan> {
+        let root = self.occurrence_to_repair(run, &request).await?;
+        let mut plan = self.engine.get()?.plan_repair(run, request, requester).await.map_err(|error| self.show_objection(error))?;
+        self.need_on_all(&plan.selected, Role::Operator, SELECTED)?;
+        plan.stale.retain(|name| self.sees_name(name));
+        Ok(RepairPlan { root, command: None, ..plan })
+    }
+
     /// Checks the rights that need no plan, because its objections tell of the steps. Returns the occurrence of the run's job.
     async fn occurrence_to_repair(&self, run: RunId, request: &RepairRequest) -> Outcome<Occurrence> {
         self.need_current().await?;
         let job = self.run_seen(run).await?.job_id;
         self.need(self.on_job(job), Role::Operator, "the job of this run")?;
-        match request {
-            RepairRequest::Repeat => {}
-            RepairRequest::RepeatFrom(step) | RepairRequest::RepeatOnly(step) => self.need(self.on_job(*step), Role::Operator, SELECTED)?,
-            // The check of the values would confirm a guess of a later step's parameter.
-            RepairRequest::MarkDone { values, .. } if !values.is_empty() => self.need_flow(job).await?,
-            RepairRequest::MarkDone { .. } => {}
+        let steps = match request {
+            RepairRequest::Repeat => &[][..],
+            RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
+        };
+        steps.iter().try_for_each(|step| self.need(self.on_job(*step), Role::Operator, SELECTED))?;
+        // The check of the values would confirm a guess of a later step's parameter.
+        if matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty()) {
+            self.need_flow(job).await?;
         }
         self.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job).ok_or(EngineError::NoSuchRun)
     }
