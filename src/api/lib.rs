@@ -1,11 +1,12 @@
 //! The formats that the server and its clients share.
 //!
 //! - `views`: the JSON bodies of the API. `documents`: plans, exports and imports of jobs and settings. `backup`: the file of a backup.
-//! - `warnings`: finds likely mistakes in jobs and settings.
+//! - `warnings`: finds likely mistakes in jobs and settings. `grid`: arranges the occurrences of a root.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 pub mod backup;
 pub mod documents;
+pub mod grid;
 pub mod views;
 pub mod warnings;

@@ -2,7 +2,7 @@
 //!
 //! - `pages`: the content of each page. `frame`: the document around it. `sent`: puts the user's input back after an error.
 //! - `harmless`: shows the invisible characters in a page. `links`: moves its links under a path.
-//! - `widgets`, `charts` and `time`: the pieces of pages. `output`, with `ansi`: the output of a run.
+//! - `widgets`, `charts`, `markdown` and `time`: the pieces of pages. `output`, with `ansi`: the output of a run.
 //!
 //! `styles/base.css` explains the look and the marks. Pages work without scripts. `app.js` refreshes all elements with `data-live`.
 //!
@@ -13,6 +13,7 @@ mod charts;
 mod frame;
 mod harmless;
 mod links;
+mod markdown;
 pub mod output;
 pub mod pages;
 mod sent;
@@ -48,13 +49,14 @@ const STYLES: &str = concat!(
     include_str!("styles/job_form.css"),
     include_str!("styles/runs.css"),
     include_str!("styles/flows.css"),
+    include_str!("styles/grid.css"),
     include_str!("styles/files.css"),
     include_str!("styles/cluster.css"),
     include_str!("styles/calendars.css"),
     include_str!("styles/narrow.css"),
 );
 
-/// Styles and scripts. The pages load `app.js`, which imports the other scripts.
+/// Styles and scripts. The pages load `app.js`, which imports the other scripts. The length is a part of a released type.
 pub const ASSETS: [(&str, &str); 13] = [
     ("app.css", STYLES),
     ("app.js", include_str!("scripts/app.js")),
@@ -66,7 +68,7 @@ pub const ASSETS: [(&str, &str); 13] = [
     ("keys.js", include_str!("scripts/keys.js")),
     ("live.js", include_str!("scripts/live.js")),
     ("output.js", include_str!("scripts/output.js")),
-    ("picks.js", include_str!("scripts/picks.js")),
+    ("picks.js", concat!(include_str!("scripts/picks.js"), include_str!("scripts/grid.js"))),
     ("send.js", include_str!("scripts/send.js")),
     ("zone.js", include_str!("scripts/zone.js")),
 ];
@@ -78,6 +80,6 @@ mod tests {
     #[test]
     fn the_look_and_the_scripts_stay_small() {
         let bytes = |ending: &str| ASSETS.iter().filter(|(name, _)| name.ends_with(ending)).map(|(_, text)| text.len()).sum::<usize>();
-        assert!(bytes(".css") < 52_000 && bytes(".js") < 40_000, "{} {}", bytes(".css"), bytes(".js"));
+        assert!(bytes(".css") < 68_000 && bytes(".js") < 40_000, "{} {}", bytes(".css"), bytes(".js"));
     }
 }

@@ -72,6 +72,8 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     vec![
         ("overview", "/ui/".into()),
         ("failed-root", format!("/ui/jobs/{}", night.root["id"])),
+        ("selecting", format!("/ui/jobs/{}?select=true", night.root["id"])),
+        ("repair", night.page("/repair")),
         ("failed-step", night.page("")),
         ("repeat", night.page("/repeat")),
         ("mark-done", night.page("/mark-done")),

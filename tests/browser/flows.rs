@@ -52,7 +52,7 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     browser.sees("After etl/split, etl/extract (on any end)");
 
     browser.click(".picture [href='/ui/jobs/1']");
-    browser.press("Run with later steps");
+    browser.press("Run the flow");
     draws(&browser, "etl/extract: Succeeded");
     let root = browser.path();
     browser.go("/ui/locks?lock=db");
@@ -82,7 +82,7 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     assert_eq!(browser.eval("document.querySelectorAll('#newest ~ details tbody tr').length"), 2, "two attempts, and no parts");
 
     browser.go("/ui/jobs");
-    for control in ["[name=job][value='1']", "[name=job][value='2']", ".bulk [value=delete]"] {
+    for control in [".unfold summary", "[name=job][value='1']", "[name=job][value='2']", ".bulk [value=delete]"] {
         browser.click(control);
     }
     browser.sees("Other jobs depend on these 2 jobs: etl/load.");
@@ -111,7 +111,7 @@ fn a_failure_after_a_successful_root_shows_until_a_resume_mends_it() {
     let newest = format!("/ui/runs/{}", start(&api, &root));
     let page = shows("/ui/", "2 flows failed in a later step");
     assert!(page.contains(&format!("{newest}\">Show the newest")) && !page.contains(&api.runs_of(&undo)[0].id), "{page}");
-    shows("/ui/jobs/2", "<span>2 failed</span>");
+    shows("/ui/jobs/2", ">2 failed<");
     for text in ["a/undo: Not needed", "a/next: Skipped", "<code>a/work</code>", "have succeeded: <b><bdi>a/clean<", "Run the flow again"] {
         shows(&newest, text);
     }

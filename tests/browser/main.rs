@@ -9,6 +9,7 @@ mod flows;
 mod forms;
 mod journeys;
 mod kept;
+mod lists;
 mod occurrences;
 mod output;
 mod proxied;

@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::api::{Api, instant, instant_ms};
+use crate::browser::Browser;
+use crate::flows::start;
 use crate::server::{Place, eventually};
 
 /// One scheduled flow `night/extract`, `night/load`, `sales/publish`, whose second step has failed.
@@ -62,12 +64,13 @@ fn nothing_is_green_after_a_failed_night_and_each_team_sees_its_part() {
     let cause = "Its step <code>night/load</code> failed.";
     night.shows(
         "/ui/",
-        &["<b>1</b> failed", cause, "The disk is full", "Needs attention <span>2<"],
+        &["<b>1</b> failed", cause, "The disk is full", "Needs attention <span>1<"],
         &["All is well", "<b>1</b> succeeded"],
     );
     night.shows("/ui/jobs?last=bad", &["3 jobs", ">Failed<", ">Missed<", "<title>1 failed"], &["state succeeded"]);
     night.shows("/ui/jobs?last=succeeded", &["No jobs match"], &[]);
-    night.shows("/ui/jobs/1", &["<b>1</b> failed", cause], &["1 succeeded", ">Done<"]);
+    night.shows("/ui/jobs/1", &[">1 failed<", cause], &["1 done"]);
+    night.shows("/ui/jobs/1?days=7", &["<b>1</b> failed", cause], &["1 succeeded", ">Done<"]);
     night.shows("/ui/jobs/3", &["It did not run, because an earlier step was not done."], &["state succeeded"]);
     night.shows(&night.page(""), &["Repeat for ", "Mark as done…", "Run again for now", "Resume the flow"], &["button primary"]);
     night.shows(&night.why(&night.root), &["Its step `night/load` failed.", r#""result":"failed""#, "run resume"], &["mark-done"]);
@@ -147,4 +150,109 @@ fn a_pause_asks_before_it_drops_a_one_time_run_and_why_then_offers_a_repeat() {
     ends_as(&api, &job, "excused");
     let page = api.get("/ui/why?job=1").text;
     assert!(page.contains(">Excused<") && page.contains("run repeat") && !page.contains("chrono-flow job run"), "{page}");
+}
+
+/// The classes of the cells in each row of the grid, from the whole flow on.
+fn grid(page: &str) -> Vec<Vec<&str>> {
+    fn cells(row: &str) -> Vec<&str> {
+        row.split("<td class=\"").skip(1).filter_map(|cell| cell.split('"').next()).filter(|class| *class != "wide").collect()
+    }
+    page.split("tbody>").nth(1).unwrap().split("<tr").skip(1).map(cells).collect()
+}
+
+/// The fields that confirm the plans of a page.
+fn confirmation(page: &str) -> String {
+    let keys = page.split(r#"name="seen" value=""#).skip(1).filter_map(|rest| rest.split('"').next());
+    keys.fold("&sure=yes".to_owned(), |form, key| form + "&seen=" + key)
+}
+
+#[test]
+fn the_cells_of_a_column_are_one_repair_and_each_refusal_is_shown() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let folder = tempfile::tempdir().unwrap();
+    let witness = folder.path().join("witness");
+    let step = |name: &str, after: &[&str], code: u32| {
+        api.create(json!({"name": name, "after": after, "command": format!("printf {name} >> {}; exit {code}", witness.display())}))
+    };
+    let root = step("r", &[], 0);
+    for (name, after, code) in [("a", &["r"][..], 0), ("b", &["a"], 0), ("c", &["b"], 1), ("d", &["b"], 1), ("e", &["c", "d"], 0)] {
+        step(name, after, code);
+    }
+    let ran = |result: &str| {
+        ends_as(&api, &root, result);
+        let names = std::fs::read_to_string(&witness).unwrap();
+        std::fs::write(&witness, "").unwrap();
+        names
+    };
+    let [old, new] = [(); 2].map(|()| (start(&api, &root), ran("failed")).0);
+    let ask = |form: &str| post(&api, server.address(), form);
+
+    let form = format!("do=cells_only&job=1&cell={old}.6&cell={new}.2&cell={new}.4");
+    let question = ask(&form);
+    assert!(question.contains("Runs</dt><dd><bdi>a</bdi>, <bdi>b</bdi>, <bdi>c</bdi></dd>") && question.contains("Refused"), "{question}");
+    assert_eq!(ran("failed"), "");
+    let confirmed = form + &confirmation(&question);
+    let answer = ask(&confirmed);
+    assert!(answer.contains("1 of 2 repairs began") && answer.contains("A parent of this step"), "{answer}");
+    assert_eq!(ran("failed"), "abc");
+    assert!(ask(&confirmed).contains("0 of 2 repairs began"), "an old confirmation repeats nothing");
+
+    let form = format!("do=cells_mark&job=1&reason=by+hand&cell={new}.3&cell={new}.4&cell={new}.5");
+    ask(&(form.clone() + &confirmation(&ask(&form))));
+    assert_eq!(ran("done"), "e");
+    let marked = ["failed", "succeeded by-hand mended"];
+    let repeated = ["succeeded", "succeeded mended"];
+    let rows = [marked, ["succeeded"; 2], repeated, repeated, marked, marked, ["skipped", "succeeded mended"]];
+    assert_eq!(grid(&api.get("/ui/jobs/1").text), rows);
+}
+
+#[test]
+fn idle_times_share_a_column_and_older_ones_are_on_the_next_page() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let command = "case $CHRONO_FLOW_DATE in 2020-02-0[2-5]) exit 75;; 2020-01-01) exit 1;; esac";
+    let job =
+        json!({"name": "poll", "schedule": "@daily", "time_zone": "UTC", "is_enabled": false, "idle_exit_codes": [75], "command": command});
+    api.create(job);
+    api.create(json!({"name": "load", "after": ["poll"], "command": "true"}));
+    let backfill = json!({"from": "2020-01-01T00:00:00Z", "until": "2020-02-07T00:00:00Z", "only": "all", "parallel_max": 20});
+    api.call("POST", "/jobs/1/backfills", &[], Some(&backfill.to_string())).expect(201);
+    eventually("all have ended", || (api.get("/jobs/1/occurrences?result=done,failed").json().as_array()?.len() == 37).then_some(()));
+    let page = api.get("/ui/jobs/1").text;
+    assert!(page.contains(">29 done · 4 idle<") && grid(&page)[0].len() == 30, "{page}");
+    let older = page.split("\">Older<").next().unwrap().rsplit('"').next().unwrap();
+    let page = api.get(older).text;
+    assert!(page.contains(">3 done · 1 failed<") && !page.contains(">Older<"), "{page}");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_phone_shows_the_end_of_the_failing_output_and_one_action_that_leads_past_a_clean_up() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let root = api.create_manual("etl/extract", "true");
+    let command = "seq 9000; echo shard $CHRONO_FLOW_SHARD ends; exit $CHRONO_FLOW_SHARD";
+    let load = api.create(json!({"name": "etl/load", "after": ["etl/extract"], "command": command, "fan_out": {"shards": 2}}));
+    api.create(json!({"name": "etl/clean", "after": [{"job": "etl/extract", "on": "flow_end"}], "command": "true"}));
+    let first = start(&api, &root);
+    let failed = ends_as(&api, &root, "failed");
+    let browser = Browser::open(server.address());
+    browser.resize(390, 660);
+    for run in [&first, failed["step"]["run_id"].as_str().unwrap()] {
+        browser.go(&format!("/ui/runs/{run}"));
+        browser.until("document.querySelector('.last-lines pre')?.innerText.endsWith('9000\\nshard 1 ends\\n')");
+        assert_eq!(browser.eval("document.querySelector('.last-lines pre').getBoundingClientRect().bottom <= innerHeight"), true);
+        assert_eq!(browser.eval("document.querySelectorAll('main .primary').length"), 1);
+    }
+    api.patch(&load, json!({"command": "true"}));
+    browser.click("main .primary");
+    browser.sees("The final step etl/clean ran");
+    browser.click(".first-step input");
+    browser.press("Resume from this step");
+    ends_as(&api, &root, "done");
+    assert_eq!(api.runs_of(&root).len(), 2);
 }

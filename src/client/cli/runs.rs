@@ -76,9 +76,12 @@ pub struct JobHistory {
     /// Only work that was due before this time, in the same formats.
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
-    /// The maximum number of occurrences. 0: all.
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
-    pub count: u64,
+    /// The maximum number of occurrences, or of columns in a grid. 0: all. Default: 100, or 30 columns.
+    #[arg(short = 'n', long, value_name = "N")]
+    pub count: Option<u64>,
+    /// Prints a list with all runs and causes for the root of a flow, too, in place of its grid.
+    #[arg(long)]
+    pub list: bool,
 }
 
 fn trigger(text: &str) -> Result<Trigger, String> {

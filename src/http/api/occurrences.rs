@@ -11,6 +11,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::grid::WithSteps;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_engine::api::{OccurrenceCursor, OccurrenceQuery};
 use chrono_flow_model::{JobId, Misfit, OccurrenceResult, RepairRequest};
@@ -46,8 +47,8 @@ pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
     let RepeatRun { from, only } = json::read(request.object_or_none().await?, &context.present())?;
     let repair = match (from, only) {
         (None, None) => RepairRequest::Repeat,
-        (Some(name), None) => RepairRequest::RepeatFrom(step_named(&context, &name, "from").await?),
-        (None, Some(name)) => RepairRequest::RepeatOnly(step_named(&context, &name, "only").await?),
+        (Some(name), None) => RepairRequest::RepeatFrom(vec![step_named(&context, &name, "from").await?]),
+        (None, Some(name)) => RepairRequest::RepeatOnly(vec![step_named(&context, &name, "only").await?]),
         (Some(_), Some(_)) => return Err(Misfit::value("only", "`from` too", "one of `from` and `only`").into()),
     };
     reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, repair, requester).await?)
@@ -58,7 +59,8 @@ pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
     let run = request.run_id()?;
     let requester = context.caller.requester(request.key()?);
     let MarkDone { reason, values } = json::read(request.object_or_none().await?, &context.present())?;
-    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, RepairRequest::MarkDone { reason, values }, requester).await?)
+    let mark = RepairRequest::MarkDone { steps: Vec::new(), reason, values };
+    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, mark, requester).await?)
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
@@ -78,7 +80,10 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     if job.is_some_and(|job| page.occurrences.is_empty() && !context.engine.job_existed(job)) {
         return Err(lookup::absent(is_current));
     }
-    let mut response = reply::json(StatusCode::OK, &page.occurrences)?;
+    let mut response = match query.boolean("steps")? {
+        Some(true) => reply::json(StatusCode::OK, &Vec::from_iter(page.occurrences.into_iter().map(WithSteps::from)))?,
+        _ => reply::json(StatusCode::OK, &page.occurrences)?,
+    };
     if let Some(OccurrenceCursor { run, shown }) = page.next {
         let next = query.with_cursor(&format!("o{shown}.{}", Cursor::After(run)));
         reply::set(&mut response, LINK, &format!("<{path}?{next}>; rel=\"next\""));

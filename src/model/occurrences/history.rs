@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use crate::testing::mutation::{self, Mutation};
 use crate::{JobId, JobStep, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
-use super::occurrence::{CauseStep, Occurrence};
+use super::occurrence::{CauseStep, Occurrence, StepResult};
 use crate::runs::cause::Cause;
 use crate::runs::verdict::{OccurrenceResult, Verdict};
 
@@ -79,7 +79,8 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
         let mut lines = Vec::from_iter(lines.filter(|line| !line.steps.is_empty()));
         lines.sort_by_key(Line::rank);
         let had_steps = runs.iter().any(|(_, run)| has_steps(run));
-        let mut occurrences = lines.pop().map(|line| line.occurrences(id, had_steps, edges)).unwrap_or_default();
+        let counting = lines.pop();
+        let mut occurrences = counting.as_ref().map(|line| line.occurrences(id, had_steps, edges)).unwrap_or_default();
         let alone = runs.iter().map(|(_, run)| run).filter(|run| run.is_stray_part() && !wholes.contains(&(run.job_id, run.scheduled_at)));
         match (of_stray_parts(alone), occurrences.first_mut()) {
             // The row for an unknown time can be marked as done, which a part can't.
@@ -96,6 +97,9 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
         }
         let has_own_run = |job: JobId| runs.iter().any(|(_, run)| run.job_id == job && (!run.is_part() || run.is_stray_part()));
         occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || has_own_run(it.job_id));
+        if let Some(line) = counting {
+            line.add_steps(&mut occurrences);
+        }
         let mut family = Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() };
         if !repaired.is_empty() && family.is_stray(edges) {
             family.occurrences.retain(|it| !repaired.contains(&(it.job_id, it.due_at)));
@@ -255,6 +259,16 @@ impl<'a> Line<'a> {
         own.chain(without_runs).map(|occurrence| Occurrence { is_manual, is_partial, moved_from: first.moved_from, ..occurrence }).collect()
     }
 
+    /// The occurrence of a root has the verdict on its flow. This adds those on its own command and on its steps.
+    fn add_steps(&self, occurrences: &mut [Occurrence]) {
+        let [root, later @ ..] = occurrences else { return };
+        let Some(run) = self.steps.get(&0).filter(|run| run.job_id == root.job_id && !later.is_empty()) else { return };
+        let Verdict { result, cause, .. } = self.verdict(run);
+        let Run { started_at, finished_at, .. } = **run;
+        let own = StepResult { result, cause, is_repaired: is_repair(run), started_at, finished_at, ..StepResult::of(root) };
+        root.steps = std::iter::once(own).chain(later.iter().map(StepResult::of)).collect();
+    }
+
     /// The steps without a row, if a recorded flow lacks some. Only today's edges can name them.
     fn lost_steps(&self, root: &Run, edges: &impl Edges) -> impl Iterator<Item = JobStep> {
         let lacks_rows = root.flow.as_ref().is_some_and(|place| place.step == 0 && place.steps as usize > self.steps.len());
@@ -314,6 +328,7 @@ impl<'a> Line<'a> {
             finished_at: last().filter_map(|run| run.finished_at).max().filter(|_| verdict != Verdict::OPEN),
             count: run.skipped_count.unwrap_or(1),
             first_due_at: run.skipped_from,
+            steps: Vec::new(),
         }
     }
 }

@@ -51,6 +51,42 @@ pub struct Occurrence {
     pub count: u64,
     /// If `count` is more than 1: the first of these times.
     pub first_due_at: Option<UnixMs>,
+    /// For a root with later steps: its own command, and then each of them. The API sends them only on request.
+    #[serde(skip)]
+    pub steps: Vec<StepResult>,
+}
+
+/// The result of one step, without the steps after it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StepResult {
+    /// The job.
+    pub job_id: JobId,
+    /// The name of the job at that time.
+    pub job_name: String,
+    /// The result.
+    pub result: OccurrenceResult,
+    /// The cause for the result.
+    pub cause: Option<Cause>,
+    /// The run that counts. For a step without a run, that of its root.
+    pub run_id: RunId,
+    /// Whether a resume, a repeat, a backfill or a mark has given the result.
+    pub is_repaired: bool,
+    /// When its command started.
+    pub started_at: Option<UnixMs>,
+    /// When its last run ended.
+    pub finished_at: Option<UnixMs>,
+}
+
+impl StepResult {
+    /// `it` is that of a step, or of a job that ran alone.
+    pub fn of(it: &Occurrence) -> StepResult {
+        let Occurrence { job_id, result, cause, run_id, is_repaired, started_at, finished_at, .. } = *it;
+        StepResult { job_id, job_name: it.job_name.clone(), result, cause, run_id, is_repaired, started_at, finished_at }
+    }
+
+    pub fn verdict(&self) -> Verdict {
+        Verdict { result: self.result, cause: self.cause, step: 0 }
+    }
 }
 
 /// The step that has the cause for the result of a root.

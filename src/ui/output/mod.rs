@@ -8,4 +8,4 @@ mod sheet;
 
 pub use grep::{Findings, Gap, Grep, Match, RunMatches};
 pub use lines::{Place, TEXT_CHARS_MAX};
-pub use sheet::{Goal, Search, Sheet, lines};
+pub use sheet::{Goal, Search, Sheet, last_lines, lines};

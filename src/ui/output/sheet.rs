@@ -19,6 +19,7 @@ const SHEET_LINES: usize = 500;
 const SHEET_BYTES: usize = 48 * 1024;
 /// How many lines are shown before the requested one.
 const CONTEXT_LINES: usize = 8;
+const LAST_LINES: usize = 16;
 
 /// The requested lines.
 #[derive(Clone, PartialEq, Debug)]
@@ -173,6 +174,18 @@ pub fn lines(sheet: &Sheet) -> Markup {
             p.more { "The run has no output." }
         }
     }
+}
+
+/// The last lines of a sheet, without their numbers, and without blank ones at the end. None if all are blank.
+pub fn last_lines(sheet: &Sheet) -> Option<Markup> {
+    let end = sheet.rows.iter().rposition(|row| !row.plain().trim().is_empty())? + 1;
+    Some(html! {
+        pre {
+            @for row in &sheet.rows[end.saturating_sub(LAST_LINES)..end] {
+                @if let Content::Dropped(_) = row.content { "…" } @else { (marked(row, "")) } "\n"
+            }
+        }
+    })
 }
 
 fn class(is_err: bool, is_found: bool) -> Option<&'static str> {

@@ -4,14 +4,17 @@ use maud::{Markup, html};
 
 use crate::time::Clock;
 use crate::widgets::{icon, mark, number, prose};
+use chrono_flow_api::grid::folds;
 use chrono_flow_model::fates::step_of;
 use chrono_flow_model::runs::ending::{capital, note, span};
 use chrono_flow_model::{Cause, Concern, Fates, Occurrence, OccurrenceResult, Run, RunState, Verdict};
 
 use super::runs::parameters;
 
+pub const ROWS_MAX: usize = 20;
+
 /// The class and the icon of a result.
-fn look(result: OccurrenceResult) -> &'static str {
+pub fn look(result: OccurrenceResult) -> &'static str {
     match result {
         OccurrenceResult::Open => "running",
         OccurrenceResult::Done => "succeeded",
@@ -22,13 +25,21 @@ fn look(result: OccurrenceResult) -> &'static str {
     }
 }
 
-pub fn result(verdict: Verdict) -> Markup {
-    let word = match verdict.cause {
+pub fn look_of(verdict: Verdict) -> &'static str {
+    if verdict.is_idle() { "intended" } else { look(verdict.result) }
+}
+
+pub fn word(verdict: Verdict) -> String {
+    capital(match verdict.cause {
         Some(Cause::MarkedDone) => "marked as done",
         Some(Cause::NotNeeded) => "not needed",
+        Some(Cause::Idle) => "idle",
         _ => verdict.result.name(),
-    };
-    mark(look(verdict.result), &capital(word))
+    })
+}
+
+pub fn result(verdict: Verdict) -> Markup {
+    mark(look_of(verdict), &word(verdict))
 }
 
 /// The state that stands for an occurrence among runs: in counts, charts and filters.
@@ -79,8 +90,8 @@ pub fn notice(occurrence: &Occurrence, shown: Option<&Run>, clock: &Clock) -> Ma
         _ => " is ",
     };
     html! {
-        div class={ "notice " (look(occurrence.result)) } data-result=(occurrence.result.name()) {
-            (icon(look(occurrence.result)))
+        div class={ "notice " (look_of(occurrence.verdict())) } data-result=(occurrence.result.name()) {
+            (icon(look_of(occurrence.verdict())))
             p {
                 b { "The work for " (due(occurrence, clock)) (verb) (occurrence.result.name()) }
                 @if let Some(took) = took(occurrence) { ", after " (took) } ". "
@@ -100,7 +111,8 @@ pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup 
         table.rows.occurrences {
             thead { tr { th { "Due, " (clock.zone_words()) } th { "Result" } th.num { "Took" } th.say { span.hidden { "Note" } } } }
             tbody {
-                @for it in occurrences {
+                @for same in occurrences.chunk_by(folds).take(ROWS_MAX) {
+                    @let it = &same[0];
                     @let run = runs.iter().find(|run| run.id == it.run_id && it.step.is_none() && it.cause != Some(Cause::NotNeeded));
                     @let note = run.filter(|run| run.skipped_count.is_none()).map(note).filter(|note| !note.is_empty());
                     tr {
@@ -111,6 +123,7 @@ pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup 
                         }
                         td.num { (took(it).unwrap_or_default()) }
                         td.say {
+                            @if let [_, .., oldest] = same { (number(same.len() as i64)) " times since " (clock.when(oldest.due_at)) ". " }
                             @if let Some(first) = it.first_due_at { (number(it.count as i64)) " times since " (clock.when(first)) ". " }
                             @if let Some(date) = it.date.filter(|date| *date != clock.date(it.due_at)) { "For the day " (date.to_string()) ". " }
                             @if let Some(from) = it.moved_from { "Moved from " (clock.when(from)) ". " }

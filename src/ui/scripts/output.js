@@ -4,6 +4,7 @@ import { morph, parse, refresh, rooted } from './live.js'
 
 const LINES_MAX = 3000
 const RUSH_MS = 200
+const POLL_MS = 2000
 
 const output = document.querySelector('.output[data-run]')
 if (output) {
@@ -113,6 +114,7 @@ if (output) {
         show(fresh)
         if (!isAtEnd()) sheets.lastElementChild.scrollIntoView({ block: 'end' })
       }
+      if (stream?.isPoll && !('open' in fresh.dataset)) end()
     } catch {} // the stream reconnects by itself, and then sends an event
     setTimeout(() => {
       isBusy = false
@@ -129,13 +131,25 @@ if (output) {
     const from = lists().at(-1)?.dataset.end.split('.')[0] ?? 0
     stream = new EventSource(rooted(`/runs/${output.dataset.run}/output?follow=true&from=${from}`))
     for (const kind of ['open', 'stdout', 'stderr', 'dropped']) stream.addEventListener(kind, tail)
-    stream.addEventListener('end', async () => {
-      delete output.dataset.open
-      follow.closest('label').hidden = true
-      await tail()
-      listen()
-      refresh()
-    })
+    stream.addEventListener('end', end)
+    windows.postMessage('streaming')
+  }
+
+  async function end() {
+    delete output.dataset.open
+    follow.closest('label').hidden = true
+    await tail()
+    listen()
+    refresh()
+  }
+
+  // A browser has six connections for a host. So only the window that began last keeps its stream, and the others poll.
+  const windows = new BroadcastChannel('output')
+  windows.onmessage = () => {
+    if (!stream || stream.isPoll) return
+    stream.close()
+    const timer = setInterval(tail, POLL_MS)
+    stream = { isPoll: true, close: () => clearInterval(timer) }
   }
 
   // If the user scrolls up, stop following.

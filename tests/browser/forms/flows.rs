@@ -1,6 +1,6 @@
 //! The forms of locks, and the buttons of flows.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::flows::start;
@@ -56,6 +56,19 @@ pub fn repairs(user: &mut User, api: &Api) {
     ends_as("done");
     assert_eq!(api.runs_of(&step).iter().filter(|run| run.state == "failed").count(), 4);
     assert_eq!(api.get(&format!("/jobs/{}/occurrences", last["id"])).json()[0]["parameters"]["ROWS"], "7");
+
+    // The second repeat fails again, and leaves work for the mark.
+    let grid = format!("/ui/jobs/{}?select=true", root["id"]);
+    let column = ends_as("done")["run_id"].as_str().unwrap().to_owned();
+    let cell = |job: &Value, action: &str| Form::at(&grid, format!("[value={action}]")).with("cell", format!("{column}.{}", job["id"]));
+    let confirm = "#confirm-cells .primary";
+    for (job, action, result) in [(&last, "cells_from", "done"), (&step, "cells_only", "failed")] {
+        user.uses(cell(job, action).confirmed_by(confirm), &has("[data-live=grid]"));
+        ends_as(result);
+    }
+    user.uses(cell(&step, "cells_mark").changing(0), &has(confirm));
+    user.uses(Form::at("", confirm).with("reason", "Loaded again"), &has("[data-live=grid]"));
+    ends_as("done");
 
     // Without later steps, the form has no values.
     let alone = api.wait_ended(api.run_now(&step, None)["id"].as_str().unwrap()).id;

@@ -16,6 +16,7 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
+use chrono_flow_ui::pages::repair::cells::Action;
 
 use super::{backfill, confirm, repair, start};
 
@@ -46,6 +47,9 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
         (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
         ("repeat" | "repeat_from" | "repeat_only" | "mark_done", None) => return repair::submit(&context, run()?, form).await,
+        ("cells_from", None) => return repair::cells::submit(visit, job()?, Action::RepeatFrom, form).await,
+        ("cells_only", None) => return repair::cells::submit(visit, job()?, Action::RepeatOnly, form).await,
+        ("cells_mark", None) => return repair::cells::submit(visit, job()?, Action::Mark, form).await,
         ("start" | "start_flow", None) => return start::submit(&context, form).await,
         (action @ ("skip" | "undo_skip"), None) => {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;

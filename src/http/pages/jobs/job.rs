@@ -13,20 +13,18 @@ use crate::message::query::not_allowed;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
-use chrono_flow_engine::api::OccurrenceQuery;
-use chrono_flow_model::{Event, Job, JobSpec, Occurrence, Run, WorkerState};
+use chrono_flow_model::{Event, Job, JobSpec, WorkerState};
 use chrono_flow_store::RunFilter;
-use chrono_flow_ui::pages::job::{History, Period, Ties, as_yaml};
+use chrono_flow_ui::pages::job::{Period, Ties, View, as_yaml, is_root};
+use chrono_flow_ui::pages::occurrences::ROWS_MAX;
 use chrono_flow_ui::{self as ui, JobPage, Tab};
 
-use super::{history, skips};
+use super::{grid, history, skips};
 
 const RUNS_SHOWN: u32 = 20;
 const NEXT_RUNS_SHOWN: u32 = 5;
 /// The time for which the page shows a backfill after its end.
 const ENDED_BACKFILL_MS: i64 = 3_600_000;
-/// The list of occurrences goes through all parts. With more parts than this, each occurrence is found by its run.
-const PARTS_MAX: u32 = 100;
 const CHANGES_SHOWN: usize = 50;
 
 /// `GET /ui/jobs/{id}` and its tabs.
@@ -46,26 +44,38 @@ async fn job_tab(context: &Arc<Context>, request: Request, tab: Tab) -> Answer {
     let (job, _) = lookup::load(context, request.job_id()?).await?;
     let visit = Visit::of(context, &request.headers).about(&job.spec);
     let days = request.query.one("days")?;
-    let period = days.map_or(Ok(Period::default()), |days| Period::of_days(days).ok_or_else(|| not_allowed("days", days, "1, 7 or 30")))?;
-    visit.show("jobs", &job.spec.name, &context.refreshes.share(visit.refresh_key(&request), content(&visit, &job, tab, period)).await?)
+    let period = days.map(|days| Period::of_days(days).ok_or_else(|| not_allowed("days", days, "1, 7 or 30"))).transpose()?;
+    let until = request.query.instant("until", &visit.clock.present())?;
+    let view = View { until, is_selecting: request.query.boolean("select")? == Some(true) };
+    let content = content(&visit, &job, tab, period, view);
+    visit.show("jobs", &job.spec.name, &context.refreshes.share(visit.refresh_key(&request), content).await?)
 }
 
-async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Result<Markup, Problem> {
+/// Without a `period`, a root shows its grid.
+async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>, view: View) -> Result<Markup, Problem> {
     let context = visit.context;
-    let of_job = RunFilter { job: Some(job.id), ..RunFilter::default() };
-    let runs = async {
-        match tab {
-            Tab::Runs => futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job, period)),
-            Tab::Definition | Tab::Changes => Ok((Vec::new(), History::default())),
+    let ties = ties(visit, job);
+    let has_grid = tab == Tab::Runs && period.is_none() && is_root(&ties.flow, job);
+    let grid = async { if has_grid { grid::read(visit, job, &ties.flow, view).await.map(Some) } else { Ok(None) } };
+    let charts = async {
+        if tab != Tab::Runs || has_grid {
+            return Ok(Default::default());
         }
+        let of_job = RunFilter { job: Some(job.id), ..RunFilter::default() };
+        let newest = grid::newest(visit, job, None, ROWS_MAX, ties.flow.steps.len());
+        futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job, period.unwrap_or_default()), newest)
     };
-    let ((runs, history), mut last_runs) = futures::try_join!(runs, lookup::last_runs(context, std::slice::from_ref(job)))?;
-    let occurrences = if tab == Tab::Runs { newest_occurrences(context, job, &runs).await? } else { Vec::new() };
+    let last = async { Ok(context.engine.last_occurrences(&[job.id]).await?.pop()) };
+    let (grid, (runs, history, newest), occurrence, mut last_runs) =
+        futures::try_join!(grid, charts, last, lookup::last_runs(context, std::slice::from_ref(job)))?;
+    let is_empty = tab == Tab::Runs && grid.as_ref().map_or(runs.is_empty(), |page| page.grid.columns.is_empty());
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
     let workers = context.engine.workers();
     let mut backfills = context.engine.backfills(Some(job.id));
     backfills.retain(|backfill| backfill.ended_at.is_none_or(|at| visit.now().since(at) < ENDED_BACKFILL_MS));
+    let shown = if has_grid { ties.flow.steps.iter().filter_map(|step| step.job_id).collect() } else { vec![job.id] };
     let page = JobPage {
+        deadlines: shown.into_iter().filter_map(|job| context.engine.deadline(job)).collect(),
         job,
         backfills,
         exceptions: [skips::by_calendar(&ahead), skips::requested(context, job)].concat(),
@@ -74,14 +84,15 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         clock_changes: ahead.clock_changes.into_iter().map(|change| change.in_words).collect(),
         paused_by: context.engine.paused_by(&job.spec.name),
         runs: &runs,
-        deleted_up_to: if runs.is_empty() && tab == Tab::Runs { context.store.deleted_up_to(job.id).await } else { None },
-        occurrence: context.engine.last_occurrences(&[job.id]).await?.pop(),
-        occurrences: &occurrences,
+        deleted_up_to: if is_empty { context.store.deleted_up_to(job.id).await } else { None },
+        occurrence,
+        occurrences: &newest.occurrences,
         last: last_runs.newest.remove(&job.id),
         workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,
-        ties: ties(visit, job),
+        ties,
+        grid,
         warnings: ahead.warnings.details,
     };
     Ok(match tab {
@@ -89,19 +100,6 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         Tab::Definition => ui::definition(&page, &as_yaml(&job.spec), &visit.clock),
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })
-}
-
-async fn newest_occurrences(context: &Context, job: &Job, runs: &[Run]) -> Result<Vec<Occurrence>, Problem> {
-    if runs.iter().all(|run| run.flow.as_ref().and_then(|place| place.parts) <= Some(PARTS_MAX)) {
-        let newest = OccurrenceQuery { job: Some(job.id), limit: RUNS_SHOWN as usize, ..OccurrenceQuery::default() };
-        return Ok(context.engine.occurrences(newest).await?.occurrences);
-    }
-    let mut found = Vec::new();
-    for run in runs {
-        found.extend(context.engine.occurrences_with(run.id).await?.into_iter().find(|it| it.job_id == job.id));
-    }
-    found.dedup_by_key(|it| it.run_id);
-    Ok(found)
 }
 
 fn ties(visit: &Visit<'_>, job: &Job) -> Ties {

@@ -4,8 +4,10 @@
 
 /// The height of a box, and the room that a box and a lane take in their column.
 pub const BOX_HEIGHT: i32 = 44;
-const BOX_ROOM: i32 = BOX_HEIGHT + 14;
-const LANE_ROOM: i32 = 14;
+const BOX_ROOM: i32 = BOX_HEIGHT + 10;
+const LANE_ROOM: i32 = 6;
+/// Further steps move on to the next column.
+const BOXES_IN_COLUMN_MAX: usize = 8;
 /// The columns are sorted this many times, by turns from the left and from the right.
 const SWEEPS: usize = 8;
 
@@ -13,7 +15,6 @@ pub struct Layout {
     pub columns: Vec<usize>,
     /// For each step, the middle of its box, and then of its lane in each following column.
     pub tracks: Vec<Vec<i32>>,
-    pub height: i32,
 }
 
 /// The steps that have a box or a lane in each column, from the top.
@@ -25,7 +26,11 @@ type Lines = Vec<Vec<(usize, usize)>>;
 pub fn layout(parents: &[Vec<usize>]) -> Layout {
     let mut columns: Vec<usize> = Vec::new();
     for own in parents {
-        columns.push(own.iter().map(|parent| columns[*parent] + 1).max().unwrap_or(0));
+        let mut column = own.iter().map(|parent| columns[*parent] + 1).max().unwrap_or(0);
+        while columns.iter().filter(|taken| **taken == column).count() == BOXES_IN_COLUMN_MAX {
+            column += 1;
+        }
+        columns.push(column);
     }
     let count = columns.iter().max().map_or(0, |last| last + 1);
     let (mut order, mut lines): (Order, Lines) = (vec![Vec::new(); count], vec![Vec::new(); count]);
@@ -42,7 +47,6 @@ pub fn layout(parents: &[Vec<usize>]) -> Layout {
         }
     }
     let mut tracks: Vec<Vec<i32>> = vec![Vec::new(); parents.len()];
-    let (mut top, mut bottom) = (0, 0);
     for (column, steps) in untangled(order, &lines).into_iter().enumerate() {
         let wish = |step: &usize| {
             let entering = lines[column].iter().filter(|(_, to)| to == step);
@@ -50,13 +54,11 @@ pub fn layout(parents: &[Vec<usize>]) -> Layout {
             (wanted.unwrap_or(0), if columns[*step] == column { BOX_ROOM } else { LANE_ROOM })
         };
         let wishes: Vec<(i32, i32)> = steps.iter().map(wish).collect();
-        for ((step, middle), (_, room)) in steps.into_iter().zip(stacked(&wishes)).zip(&wishes) {
-            (top, bottom) = (top.min(middle - room / 2), bottom.max(middle + room / 2));
+        for (step, middle) in steps.into_iter().zip(stacked(&wishes)) {
             tracks[step].push(middle);
         }
     }
-    tracks.iter_mut().flatten().for_each(|middle| *middle -= top);
-    Layout { columns, tracks, height: bottom - top }
+    Layout { columns, tracks }
 }
 
 /// Sorts each column by the mean rank of its neighbours. Returns the order with the fewest crossings.
@@ -124,10 +126,9 @@ mod tests {
         for edges in 0..1 << 15 {
             let of = |step: usize| (0..step).filter(|parent| edges >> (step * (step - 1) / 2 + parent) & 1 == 1).collect();
             let parents: Vec<Vec<usize>> = (0..6).map(of).collect();
-            let Layout { columns, tracks, height } = layout(&parents);
+            let Layout { columns, tracks } = layout(&parents);
             for (step, own) in parents.iter().enumerate() {
                 let (column, middle) = (columns[step], tracks[step][0]);
-                assert!(middle >= BOX_HEIGHT / 2 && middle + BOX_HEIGHT / 2 <= height, "{parents:?}");
                 assert!(own.iter().all(|parent| (1..=tracks[*parent].len()).contains(&(column - columns[*parent]))), "{parents:?}");
                 for other in (0..6).filter(|other| *other != step && columns[*other] <= column) {
                     let least = if columns[other] == column { BOX_HEIGHT } else { BOX_HEIGHT / 2 };

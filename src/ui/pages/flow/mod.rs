@@ -1,8 +1,9 @@
 //! A flow on the page of a job, and on those of its runs.
 //!
-//! - `picture`: boxes and arrows. `layout` places them.
+//! - `picture`: boxes and arrows. `layout` places them, and `bands` wraps them.
 //! - `time_line`: the waits and durations of the steps. `grid`: the parts of a fan-out.
 
+mod bands;
 mod grid;
 mod layout;
 mod picture;
@@ -20,7 +21,7 @@ use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
 use time_line::{NOT_NEEDED, PENDING, time_line, times};
 
 pub use grid::grid;
-pub use picture::{after, condition};
+pub use picture::{after, condition, is_final, labels, role};
 
 /// A flow that is too large for its picture names this many failed steps above it.
 const FAILURES_NAMED: usize = 10;
@@ -33,12 +34,7 @@ pub fn of_job(flow: &JobFlow, job: JobId) -> Markup {
         section.flow aria-labelledby="flow" {
             header { h2 #flow { "Flow " span { (number(nodes.len() as i64)) " steps" } } }
             (picture(&nodes, own, &[]))
-            @if nodes.len() > STEPS_DRAWN {
-                details.fold {
-                    summary { "All steps" }
-                    ol { @for node in &nodes { li { (link(node)) @if !node.after.is_empty() { " " span.muted { (parents(&nodes, node)) } } } } }
-                }
-            }
+            @if nodes.len() > STEPS_DRAWN { details.fold { summary { "All steps" } (list(&nodes, own)) } } @else { (list(&nodes, own)) }
         }
     }
 }
@@ -57,6 +53,20 @@ pub fn failures(flows: Option<FailedFlows>, period: &str, clock: &Clock) -> Mark
     }
 }
 
+/// A phone has this in place of the picture. For a run, it has the time line.
+fn list(nodes: &[Node], own: usize) -> Markup {
+    html! {
+        ol.step-list {
+            @for (at, node) in nodes.iter().enumerate() {
+                li aria-current=[(at == own).then_some("true")] {
+                    (link(node)) " " span.muted { (node.words) }
+                    @if !node.after.is_empty() { p.muted { (parents(nodes, node)) } }
+                }
+            }
+        }
+    }
+}
+
 fn link(node: &Node) -> Markup {
     node.link.as_ref().zip(node.name).map_or_else(|| html! { (HIDDEN) }, |(link, name)| name_at(link, name))
 }
@@ -68,7 +78,7 @@ fn node_of_job(step: &JobStep) -> Node<'_> {
         _ if step.is_paused => ("paused", "Paused".to_owned()),
         Some(fan_out) => ("fan_out", spread(fan_out)),
         None if step.after.is_empty() => ("run", "Starts the flow".to_owned()),
-        None => ("arrow", format!("After {} {}", step.after.len(), plural(step.after.len(), "step", "steps"))),
+        None => ("arrow", String::new()),
     };
     Node { name: step.job_name.as_deref(), link: step.job_id.map(|id| format!("/ui/jobs/{id}")), after: &step.after, mark, words }
 }
@@ -92,15 +102,9 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
                 h2 #flow { "Flow" }
                 @if flow.state == RunState::Lost { (mark("lost", "The history lacks some steps")) } @else { (state(flow.state)) }
                 @if flow.resumes > 0 { span.muted { "after " (flow.resumes) (plural(flow.resumes, " repair", " repairs")) } }
-                div.actions {
-                    @if !flow.state.is_final() { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) }
-                    @if flow.is_resumable {
-                        (button("resume_flow", "run", run.id, "primary", &html! { (icon("run")) "Resume the flow" }))
-                        (button("resume_from", "run", run.id, "", &html! { "Resume from this step" }))
-                    }
-                }
+                @if !flow.state.is_final() { div.actions { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) } }
             }
-            @if flow.is_resumable { (not_repeated(flow, &unneeded)) }
+            @if flow.is_resumable && !flow.has_run_final_step() { (not_repeated(flow, &unneeded)) }
             @if nodes.len() > STEPS_DRAWN {
                 p.counts { (grid::counts(flow.steps.iter().map(|step| step.state))) }
                 p.counts { @for (_, node) in failed.take(FAILURES_NAMED) { span { (mark(node.mark, &node.words)) " " (link(node)) } } }
@@ -111,14 +115,14 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
     }
 }
 
-/// For each step, whether it was skipped only because a failure did not happen.
+/// For each step, whether it was skipped only because a failure did not happen, or because there was nothing to do.
 fn unneeded(flow: &Flow) -> Vec<bool> {
     let own = |step: &Step| match (&step.run, step.state) {
         (Some(run), _) => Verdict::of_run(run),
         (None, state) => state.map_or(Verdict::OPEN, |state| Verdict::of_try(state, None, state != RunState::Skipped)),
     };
     let verdicts = Verdict::of_steps(flow.steps.iter().map(|step| (own(step), &step.after[..])));
-    verdicts.into_iter().map(|verdict| verdict == Verdict::NOT_NEEDED).collect()
+    verdicts.into_iter().map(|verdict| matches!(verdict, Verdict::NOT_NEEDED | Verdict::AFTER_IDLE)).collect()
 }
 
 /// Names the steps that have succeeded after a failure, such as a clean-up. A user may expect that a resume repeats them.
@@ -135,7 +139,7 @@ fn not_repeated(flow: &Flow, unneeded: &[bool]) -> Markup {
             div.notice data-needs="operator" {
                 p {
                     "“Resume the flow” does not repeat steps that have succeeded: " b { bdi { (listed(names.into_iter())) } }
-                    ". To include them, open the failed step and choose “Resume from this step”."
+                    ". To include them, open the failed step and choose “Resume from this step” under “More”."
                 }
             }
         }
@@ -148,6 +152,7 @@ fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) 
     let words = match (step.state.map(word), ran) {
         _ if is_unneeded => NOT_NEEDED.to_owned(),
         _ if step.run.as_ref().is_some_and(|run| run.trigger == Trigger::MarkDone) => "Marked as done".to_owned(),
+        _ if step.run.as_ref().is_some_and(Run::is_idle) => "Nothing to do".to_owned(),
         (None, _) if flow.state.is_final() => "Not in the history".to_owned(),
         (None, _) => PENDING.to_owned(),
         (Some(word), _) if good > 0 && good == step.parts.len() => format!("{word} · all {good}"),

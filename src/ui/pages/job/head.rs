@@ -2,21 +2,24 @@
 
 use maud::{Markup, html};
 
+use crate::markdown::description;
 use crate::pages::calendars::when_closed;
 use crate::pages::coming::Exception;
 use crate::pages::flow::after;
 use crate::pages::occurrences;
+use crate::pages::overview::deadlines;
 use crate::time::Clock;
-use crate::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, state, warnings};
+use crate::widgets::{button, calendar_link, icon, mark, plural, prose, query_value, state, warnings};
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{Action, Backfill, Event, Job, JobSpec, Occurrence, PausedBy, Rule, Run, RunState, UnixMs, form};
+use chrono_flow_model::{Action, Backfill, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Rule, Run, RunState, UnixMs, form};
 
-use super::history::History;
-use super::ties::{Ties, has_later_steps};
+use super::grid::GridPage;
+use super::history::{History, Period};
+use super::ties::{Ties, has_later_steps, is_root};
 
 /// The head cuts a longer command. The definition has all of it.
 const LINES_SHOWN: usize = 6;
@@ -48,6 +51,16 @@ pub struct JobPage<'a> {
     pub deleted_up_to: Option<UnixMs>,
     pub ties: Ties,
     pub warnings: Vec<Warning>,
+    /// Its own, and for a root those of its steps.
+    pub deadlines: Vec<Deadline>,
+    /// On the first tab of a root, in place of `runs`, `occurrences` and `history`.
+    pub grid: Option<GridPage>,
+}
+
+impl JobPage<'_> {
+    pub(super) fn is_root(&self) -> bool {
+        is_root(&self.ties.flow, self.job)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -82,10 +95,11 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                     }
                 }
             }
-            (actions(job, has_later_steps(&page.ties.flow, job.id)))
+            (actions(page))
         }
-        @if let Some(text) = &spec.description { p.description { (linked(text.trim())) } }
-        (command(job))
+        @if page.is_root() { (summary(page, clock)) }
+        @if let Some(text) = &spec.description { (description(text)) }
+        @if !page.is_root() { (command(job)) }
         @if let Some(pause) = &page.paused_by {
             div.notice.paused {
                 (icon("paused"))
@@ -98,14 +112,40 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         }
         (warnings(&page.warnings))
         (page.ties.warning())
-        div data-live="undone" {
-            @if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) { (occurrences::notice(it, None, clock)) }
-        }
-        (facts(page, clock))
-        nav.tabs aria-label="This job" {
-            @for (place, name, path) in [(Tab::Runs, "Runs", ""), (Tab::Definition, "Definition", "/definition"), (Tab::Changes, "Changes", "/changes")] {
-                a href={ "/ui/jobs/" (job.id) (path) } aria-current=[(place == tab).then_some("page")] { (name) }
+        div.undone data-live="undone" {
+            @if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) {
+                (occurrences::notice(it, None, clock))
+                a.button data-needs="operator" href={ "/ui/runs/" (it.run_id) "/repair" } { "Repair…" }
             }
+        }
+        @if !page.is_root() { (facts(page, clock)) }
+        (tabs(page, tab))
+    }
+}
+
+/// A root has its other facts below the grid.
+fn summary(page: &JobPage, clock: &Clock) -> Markup {
+    html! {
+        p.muted data-live="summary" {
+            (prose(schedule(&page.job.spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it")))
+            @if let Some(next) = page.next.first() { " · next " (clock.distance(*next)) }
+            @for it in page.deadlines.iter().filter(|it| it.job_id == page.job.id) { " · finish by " (it.finish_by) " " (deadlines::state(it)) }
+        }
+    }
+}
+
+fn tabs(page: &JobPage, tab: Tab) -> Markup {
+    let link = |name: &str, rest: &str, is_current: bool| {
+        html! { a href={ "/ui/jobs/" (page.job.id) (rest) } aria-current=[is_current.then_some("page")] { (name) } }
+    };
+    html! {
+        nav.tabs aria-label="This job" {
+            @if page.is_root() {
+                (link("Grid", "", page.grid.is_some()))
+                (link("Runs", &format!("?days={}", Period::default().days()), tab == Tab::Runs && page.grid.is_none()))
+            } @else { (link("Runs", "", tab == Tab::Runs)) }
+            (link("Definition", "/definition", tab == Tab::Definition))
+            (link("Changes", "/changes", tab == Tab::Changes))
         }
     }
 }
@@ -118,18 +158,34 @@ pub fn crumbs(name: &str) -> Markup {
     }
 }
 
-fn actions(job: &Job, has_later_steps: bool) -> Markup {
+pub struct Start {
+    pub label: &'static str,
+    pub is_flow: bool,
+}
+
+/// The main way to start a job, and the other one if it has later steps.
+pub fn starts(is_root: bool) -> [Start; 2] {
+    match is_root {
+        true => [Start { label: "Run the flow", is_flow: true }, Start { label: "Run only this job", is_flow: false }],
+        false => [Start { label: "Run now", is_flow: false }, Start { label: "Run with later steps", is_flow: true }],
+    }
+}
+
+fn actions(page: &JobPage) -> Markup {
+    let job = page.job;
+    let [main, other] = starts(page.is_root());
+    let action = |start: &Start| if start.is_flow { "run_flow" } else { "run" };
     html! {
         div.actions {
-            @if job.spec.parameters.is_empty() { (button("run", "job", job.id, "primary", &html! { (icon("run")) "Run now" })) }
-            @else { a.button.primary data-needs="operator" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) "Run now…" } }
-            @if has_later_steps && job.spec.parameters.is_empty() { (button("run_flow", "job", job.id, "", &html! { "Run with later steps" })) }
+            @if job.spec.parameters.is_empty() { (button(action(&main), "job", job.id, "primary", &html! { (icon("run")) (main.label) })) }
+            @else { a.button.primary data-needs="operator" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) (main.label) "…" } }
             @if job.spec.is_enabled { (button("pause", "job", job.id, "", &html! { (icon("paused")) "Pause" })) }
             @else { (button("resume", "job", job.id, "", &html! { "Resume" })) }
             a.button data-needs="editor" href={ "/ui/jobs/" (job.id) "/edit" } { "Edit" }
             details.menu.others {
                 summary.button { "More" }
                 div {
+                    @if has_later_steps(&page.ties.flow, job.id) && job.spec.parameters.is_empty() { (button(action(&other), "job", job.id, "", &html! { (other.label) })) }
                     @if job.spec.schedule.is_some() || job.spec.at.is_some() { a href={ "/ui/jobs/" (job.id) "/backfill" } { "Backfill…" } }
                     a data-needs="editor" href={ "/ui/new?copy=" (job.id) } { "Copy…" }
                     a data-needs="editor" href={ "/ui/export?job=" (job.id) } { "Export" }
@@ -160,7 +216,7 @@ pub fn command(job: &Job) -> Markup {
     }
 }
 
-fn facts(page: &JobPage, clock: &Clock) -> Markup {
+pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
     let spec = &page.job.spec;
     html! {
         dl.facts.of-job data-live="facts" {
@@ -181,6 +237,9 @@ fn facts(page: &JobPage, clock: &Clock) -> Markup {
                     dd { time { (clock.when(*first)) } " " (clock.distance(*first)) }
                     @if !more.is_empty() { dd.muted { @for (index, at) in more.iter().take(2).enumerate() { @if index > 0 { " · " } time { (clock.when(*at)) } } } }
                 }
+            }
+            @for it in &page.deadlines {
+                div { dt { "Deadline" @if it.job_id != page.job.id { " of " bdi { (it.job_name) } } } (deadlines::of_job(it, clock)) }
             }
             div { dt { "Runs on" } (place(spec, page.workers)) }
             (page.ties.facts(spec))

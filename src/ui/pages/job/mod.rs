@@ -1,12 +1,14 @@
 //! The page of a job, with tabs for its runs, its definition and its changes.
 //!
 //! - `head`: the part above the tabs. `ties`: its facts about other jobs and locks.
+//! - `grid`: the first tab of a root, with the result of each step for each due time.
 //! - `start`: the form that runs the job with parameters. `backfill`: the form that runs it for past times.
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
 
 pub mod backfill;
 mod days;
+mod grid;
 mod head;
 mod history;
 mod lines;
@@ -25,13 +27,39 @@ use chrono_flow_model::fates::start_of;
 use super::{backfills, coming, flow, occurrences, runs};
 
 pub use backfill::{BackfillPage, backfill};
+pub use grid::{GridPage, View};
 pub use head::{JobPage, Tab, schedule};
 pub use history::{History, Period, Sample};
 pub use start::{StartPage, UNSET, VALUE, start};
-pub use ties::{Ties, has_later_steps, in_short};
+pub use ties::{Ties, has_later_steps, in_short, is_root};
 pub use versions::{as_yaml, changes, definition};
 
 pub fn job(page: &JobPage, clock: &Clock) -> Markup {
+    page.grid.as_ref().map_or_else(|| with_charts(page, clock), |grid| with_grid(page, grid, clock))
+}
+
+fn with_grid(page: &JobPage, shown: &GridPage, clock: &Clock) -> Markup {
+    let id = page.job.id;
+    html! {
+        main #main {
+            (head::head(page, clock, Tab::Runs))
+            // No column may move while the user selects.
+            div data-live=[(!shown.view.is_selecting).then_some("grid")] {
+                @if shown.is_from_ledger { div.notice.skipped { (icon("warning")) p { "The database is unreachable, so older results are missing." } } }
+                @if !shown.grid.columns.is_empty() || shown.view.until.is_some() { (grid::section(shown, &page.ties.flow, clock)) }
+                @else if !shown.is_from_ledger { (no_runs(page, clock)) }
+            }
+            (backfills::section("Backfills", &page.backfills, clock))
+            div data-live="flow" { (flow::of_job(&page.ties.flow, id)) }
+            h2 { "This job" }
+            (head::command(page.job))
+            (head::facts(page, clock))
+            (coming::fold(&page.next, &page.exceptions, id, clock))
+        }
+    }
+}
+
+fn with_charts(page: &JobPage, clock: &Clock) -> Markup {
     let (history, id) = (&page.history, page.job.id);
     let chart = days::chart(history, clock);
     html! {
@@ -39,7 +67,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
             (head::head(page, clock, Tab::Runs))
             (backfills::section("Backfills", &page.backfills, clock))
             (coming::fold(&page.next, &page.exceptions, id, clock))
-            div data-live="flow" { (flow::of_job(&page.ties.flow, id)) }
+            @if !page.is_root() { div data-live="flow" { (flow::of_job(&page.ties.flow, id)) } }
             div data-live="runs" {
                 @if history.counted.is_none() {
                     div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so the counts and older runs are missing." } }
@@ -84,6 +112,7 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
                 @match page.next.first() {
                     Some(next) => { "The next run is due " (clock.distance(*next)) ". Its result will appear here." }
                     None if !page.job.spec.after.is_empty() => { "It runs when its turn in the flow comes." }
+                    None if page.is_root() => { "No run is due. “Run the flow” starts one." }
                     None => { "No run is due. “Run now” starts one." }
                 }
             }

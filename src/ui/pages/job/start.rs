@@ -7,7 +7,7 @@ use crate::widgets::icon;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Job, Run};
 
-use super::head::{command, crumbs};
+use super::head::{Start, command, crumbs, starts};
 
 /// The beginning of the name of a field with the value of a parameter.
 pub const VALUE: &str = "value.";
@@ -25,10 +25,12 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
     let (job, declared) = (page.job, &page.job.spec.parameters);
     let dropped: Vec<&String> =
         page.from.iter().flat_map(|run| run.parameters.keys()).filter(|name| !declared.contains_key(*name)).collect();
+    let [main, other] = starts(page.has_later_steps && job.spec.after.is_empty());
+    let action = |start: &Start| if start.is_flow { "start_flow" } else { "start" };
     html! {
         main #main.start {
             nav.crumbs aria-label="Folder" { (crumbs(&job.spec.name)) " " a href={ "/ui/jobs/" (job.id) } { bdi { (split(&job.spec.name).1) } } " /" }
-            h1 { "Run now" }
+            h1 { (main.label) }
             (command(job))
             p.muted {
                 @if declared.is_empty() { "This job has no parameters." } @else { "The command finds these values in its environment. They apply to this run only." }
@@ -46,8 +48,8 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
                     (parameter(index, name, default.as_deref(), page.from.and_then(|run| run.parameters.get(name))))
                 }
                 p.actions {
-                    button.primary name="do" value="start" { (icon("run")) "Run now" }
-                    @if page.has_later_steps { button name="do" value="start_flow" { "Run with later steps" } }
+                    button.primary name="do" value=(action(&main)) { (icon("run")) (main.label) }
+                    @if page.has_later_steps { button name="do" value=(action(&other)) { (other.label) } }
                     a.button href={ "/ui/jobs/" (job.id) } { "Cancel" }
                 }
             }

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use crate::pages::flow::{condition, spread};
 use crate::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
 use chrono_flow_model::input::numbers::Unit;
-use chrono_flow_model::{JobFlow, JobId, JobSpec, JobStep};
+use chrono_flow_model::{Job, JobFlow, JobId, JobSpec, JobStep};
 
 #[derive(Default)]
 pub struct Ties {
@@ -23,6 +23,10 @@ pub struct Ties {
 pub fn has_later_steps(flow: &JobFlow, job: JobId) -> bool {
     let own = flow.steps.iter().position(|step| step.job_id == Some(job));
     flow.steps.iter().flat_map(|step| &step.after).any(|edge| Some(edge.step as usize) == own)
+}
+
+pub fn is_root(flow: &JobFlow, job: &Job) -> bool {
+    job.spec.after.is_empty() && has_later_steps(flow, job.id)
 }
 
 impl Ties {

@@ -1,6 +1,7 @@
 //! Occurrences: the work of a job for one due time.
 //!
-//! - `history`: `job history`. `repair`: `run repeat` and `run mark-done`.
+//! - `history`: `job history`. `grid`: its output for a root. `repair`: `run repeat` and `run mark-done`.
 
+mod grid;
 pub mod history;
 pub mod repair;

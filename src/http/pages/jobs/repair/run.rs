@@ -1,4 +1,4 @@
-//! `/ui/runs/{run}/repeat` and `/ui/runs/{run}/mark-done`: the repairs that keep the due time.
+//! `/ui/runs/{run}/repair`, `repeat` and `mark-done`: the repairs of the occurrence that a run belongs to.
 
 use std::sync::Arc;
 
@@ -12,9 +12,20 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::{JobFlow, RepairRequest, Role, RunId};
+use chrono_flow_model::{JobFlow, RepairRequest, Role, RunId, Values};
 use chrono_flow_ui::Clock;
-use chrono_flow_ui::pages::repair::{RepairPage, mark_done, repeat};
+use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat};
+
+/// `GET /ui/runs/{run}/repair`
+pub async fn choose(context: Arc<Context>, request: Request) -> Answer {
+    let first = context.engine.occurrences_with(request.run_id()?).await?.into_iter().next().ok_or_else(Problem::no_such_run)?;
+    if let Some(from) = first.first_due_at {
+        let until = first.due_at.plus_secs(1);
+        return Ok(reply::redirect(&format!("/ui/jobs/{}/backfill?from={from}&until={until}&only=missing", first.job_id)));
+    }
+    let flow = if first.flow_id.is_some() { context.engine.flow(first.run_id).await? } else { None };
+    ask(&context, request, "Repair", |page, clock| choice(page, flow.as_ref(), clock)).await
+}
 
 /// `GET /ui/runs/{run}/repeat`
 pub async fn ask_to_repeat(context: Arc<Context>, request: Request) -> Answer {
@@ -26,7 +37,7 @@ pub async fn ask_to_mark(context: Arc<Context>, request: Request) -> Answer {
     ask(&context, request, "Mark as done", mark_done).await
 }
 
-async fn ask(context: &Arc<Context>, request: Request, title: &str, form: fn(&RepairPage, &Clock) -> Markup) -> Answer {
+async fn ask(context: &Arc<Context>, request: Request, title: &str, form: impl FnOnce(&RepairPage, &Clock) -> Markup) -> Answer {
     let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = lookup::load(context, run.job_id).await?;
     if context.caller.rights.on_job(&job.spec.name) < Some(Role::Operator) {
@@ -43,12 +54,10 @@ async fn ask(context: &Arc<Context>, request: Request, title: &str, form: fn(&Re
 pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
     let job = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id;
     let request = match form.text("do") {
-        "repeat_from" => RepairRequest::RepeatFrom(job),
-        "repeat_only" => RepairRequest::RepeatOnly(job),
+        "repeat_from" => RepairRequest::RepeatFrom(vec![job]),
+        "repeat_only" => RepairRequest::RepeatOnly(vec![job]),
         "mark_done" => {
-            let values = values::parse(form.text("values").as_bytes(), &[]);
-            let values = values.map_err(|why| Problem::unprocessable("invalid_value", format!("the values are not valid: {why}")))?;
-            RepairRequest::MarkDone { reason: form.text("reason").to_owned(), values }
+            RepairRequest::MarkDone { steps: Vec::new(), reason: form.text("reason").to_owned(), values: values(form.text("values"))? }
         }
         _ => RepairRequest::Repeat,
     };
@@ -57,4 +66,8 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
     // The repair has begun, so a failure to read it must not look like a refusal.
     let steps = if is_whole { Vec::new() } else { context.engine.occurrences_with(id).await.unwrap_or_default() };
     Ok(reply::redirect(&format!("/ui/runs/{}", steps.iter().find(|it| it.job_id == job).unwrap_or(&root).run_id)))
+}
+
+pub fn values(typed: &str) -> Result<Values, Problem> {
+    values::parse(typed.as_bytes(), &[]).map_err(|why| Problem::unprocessable("invalid_value", format!("the values are not valid: {why}")))
 }

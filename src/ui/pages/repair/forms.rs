@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
+use crate::pages::flow::is_final;
+use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
 use crate::widgets::{button, input, listed};
 use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, Run};
-
-use super::occurrences::notice;
 
 pub struct RepairPage<'a> {
     pub run: &'a Run,
@@ -33,16 +33,17 @@ impl RepairPage<'_> {
         !self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.cause == Some(Cause::NotNeeded))
     }
 
-    fn around(&self, title: &str, content: &Markup, clock: &Clock) -> Markup {
+    pub(super) fn around(&self, title: &str, content: &Markup, clock: &Clock) -> Markup {
         // A repair runs a paused root.
         let paused = self.flow.steps.iter().filter(|step| step.is_paused && !step.after.is_empty()).collect();
         html! {
             main #main.start {
                 nav.crumbs aria-label="Folder" { a href={ "/ui/jobs/" (self.run.job_id) } { bdi { (self.run.job_name) } } " /" }
-                h1 { (title) " for " (clock.with_day(self.run.scheduled_at)) }
+                h1 { (title) " for " (self.occurrences.first().map_or_else(|| clock.with_day(self.run.scheduled_at), |it| due(it, clock))) }
                 @if let Some(first) = self.occurrences.first() { (notice(first, None, clock)) }
                 (named("These steps are paused, and will not run", paused))
                 (content)
+                (named("After other steps, these final steps get their turn again", self.flow.steps.iter().filter(|step| is_final(&step.after)).collect()))
                 p { a href={ "/ui/runs/" (self.run.id) } { "Back to the run" } }
             }
         }
@@ -58,7 +59,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let place = page.run.flow.as_ref().filter(|place| place.steps > 1);
     let is_step = place.is_some_and(|place| place.step > 0);
     let later = page.later_steps();
-    let stale = later.iter().copied().filter(|step| page.was_needed(step)).collect();
+    let stale = later.iter().copied().filter(|step| page.was_needed(step) && !is_final(&step.after)).collect();
     let has_values = |step: &&JobStep| page.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && !it.parameters.is_empty());
     let with_values = later.iter().copied().filter(has_values).collect();
     let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });

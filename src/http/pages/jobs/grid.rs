@@ -1,0 +1,59 @@
+//! Reads the occurrences for the page of a job. One list has all cells of a grid.
+
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::pages::visit::Visit;
+use chrono_flow_api::grid::{COLUMNS_MAX, Grid, folds};
+use chrono_flow_engine::api::{OccurrencePage, OccurrenceQuery};
+use chrono_flow_model::{Job, JobFlow, Occurrence, Run, UnixMs};
+use chrono_flow_store::RunFilter;
+use chrono_flow_ui::pages::job::{GridPage, View};
+
+/// To get past idle occurrences, a page reads up to about this many more runs.
+const IDLE_RUNS_MAX: usize = 3_000;
+/// The list of occurrences goes through all parts. With more parts than this, each occurrence is found by its run.
+const PARTS_MAX: u32 = 100;
+
+pub async fn read(visit: &Visit<'_>, root: &Job, flow: &JobFlow, view: View) -> Result<GridPage, Problem> {
+    // One more shows whether there are older ones.
+    let page = newest(visit, root, view.until, COLUMNS_MAX + 1, flow.steps.len()).await?;
+    let unread = page.next.and(page.occurrences.last()).map(|oldest| oldest.due_at);
+    let mut grid = Grid::new(flow, page.occurrences, COLUMNS_MAX);
+    grid.older = grid.older.or(unread);
+    Ok(GridPage { root: root.id, grid, view, is_from_ledger: page.is_from_ledger })
+}
+
+/// Enough occurrences for `count` entries, if idle neighbours are one. Each has `steps` runs.
+pub async fn newest(visit: &Visit<'_>, job: &Job, until: Option<UnixMs>, count: usize, steps: usize) -> Result<OccurrencePage, Problem> {
+    if job.spec.fan_out.is_some() {
+        let runs = visit.runs(&RunFilter { job: Some(job.id), until, ..RunFilter::default() }, 2 * count as u32).await?;
+        if runs.iter().any(|run| run.flow.as_ref().and_then(|place| place.parts) > Some(PARTS_MAX)) {
+            return Ok(OccurrencePage { occurrences: by_runs(visit.context, &runs, count).await?, ..OccurrencePage::default() });
+        }
+    }
+    let engine = &visit.context.engine;
+    let mut query = OccurrenceQuery { job: Some(job.id), until, limit: count, ..OccurrenceQuery::default() };
+    let mut page = engine.occurrences(query.clone()).await?;
+    let mut left = IDLE_RUNS_MAX / steps.max(1);
+    while left > 0 && page.next.is_some() && page.occurrences.chunk_by(folds).count() < count {
+        query = OccurrenceQuery { after: page.next, limit: left.min(4 * query.limit), ..query };
+        left -= query.limit;
+        let more = engine.occurrences(query.clone()).await?;
+        page.occurrences.extend(more.occurrences);
+        page.next = more.next;
+        page.is_from_ledger |= more.is_from_ledger;
+    }
+    Ok(page)
+}
+
+async fn by_runs(context: &Context, runs: &[Run], count: usize) -> Result<Vec<Occurrence>, Problem> {
+    let mut found = Vec::new();
+    for run in runs {
+        found.extend(context.engine.occurrences_with(run.id).await?.into_iter().find(|it| it.job_id == run.job_id));
+        found.dedup_by_key(|it| it.run_id);
+        if found.len() == count {
+            break;
+        }
+    }
+    Ok(found)
+}

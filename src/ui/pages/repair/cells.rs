@@ -1,0 +1,221 @@
+//! The page that says what will run for the selected cells of a grid, and afterwards what was refused.
+
+use maud::{Markup, html};
+
+use crate::pages::flow::is_final;
+use crate::pages::occurrences::due;
+use crate::sent::BACK;
+use crate::time::Clock;
+use crate::widgets::{icon, mark, plural, prose};
+use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
+use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::{Job, JobFlow, JobId, Occurrence, On, Overlap, RunId};
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Action {
+    RepeatFrom,
+    RepeatOnly,
+    Mark,
+}
+
+impl Action {
+    pub fn title(self) -> &'static str {
+        match self {
+            Action::RepeatFrom => "Repeat with later steps",
+            Action::RepeatOnly => "Repeat only the selected steps",
+            Action::Mark => "Mark as done",
+        }
+    }
+
+    fn value(self) -> &'static str {
+        match self {
+            Action::RepeatFrom => "cells_from",
+            Action::RepeatOnly => "cells_only",
+            Action::Mark => "cells_mark",
+        }
+    }
+}
+
+pub struct CellsPage<'a> {
+    pub root: &'a Job,
+    pub flow: &'a JobFlow,
+    pub action: Action,
+    /// Oldest first.
+    pub days: Vec<Day<'a>>,
+    /// The user has confirmed before.
+    pub is_answer: bool,
+    /// Some later step has parameters.
+    pub takes_values: bool,
+    pub reason: &'a str,
+    pub back: &'a str,
+}
+
+/// The selection in one column.
+pub struct Day<'a> {
+    pub run: RunId,
+    pub occurrence: Occurrence,
+    /// None stands for the whole flow.
+    pub selected: Vec<Option<JobId>>,
+    pub marked: Vec<JobId>,
+    pub values: &'a str,
+    pub stage: Stage,
+}
+
+pub enum Stage {
+    Planned(Plan),
+    Begun(Plan),
+    Refused(String),
+    /// The request failed in a way that does not say whether the repair has begun.
+    InDoubt(String),
+}
+
+pub struct Plan {
+    /// The form sends it back, to confirm exactly this plan.
+    pub key: String,
+    pub selected: Vec<String>,
+    pub stale: Vec<String>,
+    pub paused: Vec<String>,
+    pub reused: Vec<String>,
+    pub defaulted: Vec<String>,
+}
+
+/// The part of a selected step in a repair.
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Marked,
+    Runs,
+    AfterFailure,
+    Last,
+    Paused,
+}
+
+const PARTS: [(Part, &str); 5] = [
+    (Part::Marked, "Marked as done"),
+    (Part::Runs, "Runs"),
+    (Part::AfterFailure, "Runs only after a failure"),
+    (Part::Last, "Runs last, in any case"),
+    (Part::Paused, "Paused, so it does not run"),
+];
+
+pub fn cells(page: &CellsPage, clock: &Clock) -> Markup {
+    let count = |is_so: fn(&Stage) -> bool| page.days.iter().filter(|day| is_so(&day.stage)).count();
+    let planned = count(|stage| matches!(stage, Stage::Planned(_)));
+    let begun = count(|stage| matches!(stage, Stage::Begun(_)));
+    let is_mark = page.action == Action::Mark;
+    html! {
+        main #main.start {
+            nav.crumbs aria-label="Folder" { a href=(page.back) { bdi { (page.root.spec.name) } } " /" }
+            h1 { (page.action.title()) }
+            @if page.is_answer {
+                div.notice.skipped role="alert" {
+                    (icon("warning"))
+                    p {
+                        b { (begun) " of " (page.days.len()) (plural(page.days.len(), " repair", " repairs")) " began." }
+                        @if planned > 0 { " A plan is new, or has changed. Check it, and confirm it." }
+                    }
+                }
+            }
+            p {
+                @if is_mark { "The commands of marked steps do not run. " } @else { "The steps run again, also those that have succeeded. " }
+                @if page.action == Action::RepeatOnly { "That includes a step between two selected ones. " }
+                "A step runs for the same due time, in its current version, if the steps before it allow that."
+            }
+            @if planned > 1 && page.root.spec.overlap != Overlap::Allow {
+                div.notice.skipped {
+                    (icon("warning"))
+                    p {
+                        "The " code { "overlap" } " of this job allows one flow at a time. While the first repair runs steps, the others are refused, and you can send them again. "
+                        @if page.root.spec.schedule.is_some() { a href={ "/ui/jobs/" (page.root.id) "/backfill" } { "A backfill" } " runs whole flows one after the other." }
+                    }
+                }
+            }
+            form.fields #confirm-cells method="post" action="/ui/do" {
+                input type="hidden" name="job" value=(page.root.id);
+                input type="hidden" name="sure" value="yes";
+                input type="hidden" name=(BACK) value=(page.back);
+                ul.repairs { @for one in &page.days { (day(page, one, clock)) } }
+                @if is_mark {
+                    div.field { label { "Reason: how was the work done?" input name="reason" value=(page.reason) required maxlength=(MARK_REASON_CHARS_MAX) autocomplete="off"; } }
+                }
+                p.actions {
+                    button.primary[planned > 0] name="do" value=(page.action.value()) {
+                        @if planned == 0 { "Check again" }
+                        @else { @if is_mark { "Mark" } @else { "Repeat" } " for " (planned) (plural(planned, " due time", " due times")) }
+                    }
+                    a.button href=(page.back) { "Back to the grid" }
+                }
+            }
+        }
+    }
+}
+
+fn day(page: &CellsPage, day: &Day, clock: &Clock) -> Markup {
+    let due = due(&day.occurrence, clock);
+    let (class, word, content) = match &day.stage {
+        Stage::Planned(it) => ("queued", "Planned", html! { (plan(page.flow, day, it)) input type="hidden" name="seen" value=(it.key); }),
+        Stage::Begun(it) => ("running", "Begun", plan(page.flow, day, it)),
+        Stage::Refused(why) => ("failed", "Refused", html! { p { (prose(&capital(why))) } }),
+        Stage::InDoubt(why) => ("lost", "It may have begun", html! { p { (prose(&capital(why))) } }),
+    };
+    html! {
+        li {
+            h2 { a href={ "/ui/runs/" (day.run) } { (capital(&due)) } (mark(class, word)) }
+            (content)
+            @if !matches!(day.stage, Stage::Begun(_)) {
+                @for job in &day.selected { input type="hidden" name="cell" value={ (day.run) @if let Some(job) = job { "." (job) } }; }
+                @if page.action == Action::Mark && page.takes_values {
+                    div.field {
+                        label {
+                            "Values for later steps" span.hidden { " for " (due) }
+                            textarea.mono name={ "values." (day.run) } rows="2" placeholder="NAME=value" spellcheck="false" { (day.values) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn plan(flow: &JobFlow, day: &Day, plan: &Plan) -> Markup {
+    let parts = parts(flow, day, plan);
+    let line = |words: &str, names: &[String]| {
+        html! { @if !names.is_empty() { dt { (words) } dd { @for (at, name) in names.iter().enumerate() { @if at > 0 { ", " } bdi { (name) } } } } }
+    };
+    html! {
+        dl {
+            @for (part, words) in PARTS {
+                (line(words, &Vec::from_iter(plan.selected.iter().zip(&parts).filter(|(_, own)| **own == part).map(|(name, _)| name.clone()))))
+            }
+            (line("Keeps its old result", &plan.stale))
+            (line("Old value, unless a step writes it", &plan.reused))
+            (line("Default, unless you give a value", &plan.defaulted))
+        }
+    }
+}
+
+/// One for each selected step. Their parents come before them.
+fn parts(flow: &JobFlow, day: &Day, plan: &Plan) -> Vec<Part> {
+    let mut known = vec![None; flow.steps.len()];
+    let part = |name: &String| {
+        let number = flow.steps.iter().position(|step| step.job_name.as_ref() == Some(name));
+        let former = || day.occurrence.steps.iter().find(|step| step.job_name == *name).map(|step| step.job_id);
+        let job = number.and_then(|number| flow.steps[number].job_id).or_else(former);
+        let after = number.map_or(&[][..], |number| &flow.steps[number].after);
+        let needs_failure = after.iter().any(|edge| {
+            let parent = known.get(edge.step as usize).copied().flatten();
+            matches!((edge.on, parent), (On::FlowFailure, _) | (On::Failure, Some(_)) | (On::Success, Some(Part::AfterFailure)))
+        });
+        let part = match job {
+            Some(job) if day.marked.contains(&job) => Part::Marked,
+            _ if plan.paused.contains(name) => Part::Paused,
+            _ if needs_failure => Part::AfterFailure,
+            _ if is_final(after) => Part::Last,
+            _ => Part::Runs,
+        };
+        if let Some(number) = number {
+            known[number] = Some(part);
+        }
+        part
+    };
+    plan.selected.iter().map(part).collect()
+}
