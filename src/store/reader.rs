@@ -81,6 +81,11 @@ pub trait HistoryReader: Send + Sync + 'static {
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>>;
     /// Like `last_runs`, for runs that were due before `until`.
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>>;
+    /// The newest `count` due times of each job before `until`, in any order, without those that a calendar has skipped. The default
+    /// finds only the last one.
+    async fn last_times(&self, jobs: &[JobId], until: UnixMs, _count: u32) -> Result<Vec<(JobId, UnixMs)>> {
+        Ok(self.last_runs_before(jobs, until).await?.iter().map(|run| (run.job_id, run.scheduled_at)).collect())
+    }
     /// The output of a run from `offset` on, up to `bytes_max` bytes (at least 1). Cuts the parts accordingly.
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput>;
 

@@ -295,6 +295,10 @@ impl HistoryReader for PostgresStore {
         super::reader::without_parts(self, last).await
     }
 
+    async fn last_times(&self, jobs: &[JobId], until: UnixMs, count: u32) -> Result<Vec<(JobId, UnixMs)>> {
+        with_session!(self, CALL_MS_MAX, |session| runs::last_times(&session, jobs, until, count))
+    }
+
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {
         with_session!(self, CALL_MS_MAX, |session| output::read(&session, run, offset, bytes_max))
     }

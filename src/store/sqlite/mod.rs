@@ -157,6 +157,11 @@ impl HistoryReader for SqliteStore {
         super::reader::without_parts(self, self.read(move |connection| runs::last_of_each(connection, &jobs, Some(until))).await?).await
     }
 
+    async fn last_times(&self, jobs: &[JobId], until: UnixMs, count: u32) -> Result<Vec<(JobId, UnixMs)>> {
+        let jobs = jobs.to_vec();
+        self.read(move |connection| runs::last_times(connection, &jobs, until, count)).await
+    }
+
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {
         self.read(move |connection| output::read(connection, run, offset, bytes_max)).await
     }

@@ -185,6 +185,26 @@ pub(super) fn last_of_each(connection: &Connection, jobs: &[JobId], until: Optio
     Ok(last)
 }
 
+pub(super) fn last_times(connection: &Connection, jobs: &[JobId], until: UnixMs, count: u32) -> Result<Vec<(JobId, UnixMs)>> {
+    let mut query = connection.prepare_cached(sql!("run_times_of_job_and_state"))?;
+    let mut found = Vec::new();
+    for job in jobs {
+        let mut times: Vec<i64> = Vec::new();
+        for state in final_states() {
+            // Once there are enough times, the other states can only add newer ones.
+            let since = times.last().copied().filter(|_| times.len() == count as usize).unwrap_or(i64::MIN);
+            for time in query.query_map(params![job.0, state, since, until.0, count], |row| row.get(0))? {
+                times.push(time?);
+            }
+            times.sort_unstable_by_key(|time| std::cmp::Reverse(*time));
+            times.dedup();
+            times.truncate(count as usize);
+        }
+        found.extend(times.into_iter().map(|time| (*job, UnixMs(time))));
+    }
+    Ok(found)
+}
+
 pub(super) fn deleted_up_to(connection: &Connection) -> Result<Option<UnixMs>> {
     let states = json!(RunState::ALL.map(RunState::name)).to_string();
     let up_to: Option<i64> = connection.prepare_cached(sql!("meta_deleted_up_to"))?.query_row([states], |row| row.get(0))?;

@@ -93,7 +93,10 @@ macro_rules! promises {
                 an_older_ledger_cannot_write, a_lane_advances_with_its_rows_and_never_goes_back, lost_commits_are_noticed,
                 a_store_from_before_the_claim_needs_all_jobs_rewritten,
             ]
-            occurrences: [the_runs_of_due_times_are_found_without_parts_and_known_ones, the_steps_of_flows_are_found_without_parts]
+            occurrences: [
+                the_runs_of_due_times_are_found_without_parts_and_known_ones, the_steps_of_flows_are_found_without_parts,
+                the_last_times_of_jobs_are_found_once_each_however_old,
+            ]
             output: [
                 output_reads_back_from_any_offset, a_page_written_again_is_replaced, holes_stay_holes,
                 long_output_is_read_in_bounded_pieces,

@@ -1,6 +1,6 @@
 //! Promises about the reads that collect the runs of occurrences.
 
-use chrono_flow::model::{JobId, Membership, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow::model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, UnixMs};
 use chrono_flow::store::Store;
 
 use super::{Harness, NOON, open_fresh, record, run, run_id};
@@ -52,4 +52,23 @@ pub async fn the_steps_of_flows_are_found_without_parts<H: Harness>() {
 
     assert_eq!(sorted(reader.steps_of_flows(&flows).await.unwrap()), sorted(wanted.to_vec()));
     assert_eq!(reader.steps_of_flows(&[]).await.unwrap(), []);
+}
+
+pub async fn the_last_times_of_jobs_are_found_once_each_however_old<H: Harness>() {
+    let (_harness, store) = open_fresh::<H>().await;
+    let ago = |days: i64| NOON - days * DAY_MS;
+    let mut runs = Vec::from_iter((0..9).map(|n| run(n, JobId(1), ago(n as i64 / 2 * 30), RunState::Succeeded)));
+    runs.extend([
+        run(10, JobId(1), ago(30), RunState::Failed),
+        run(11, JobId(1), ago(40), RunState::Skipped),
+        backfilled(run(12, JobId(1), ago(2), RunState::Succeeded)),
+        Run { reason: Some(Reason::Calendar), ..run(13, JobId(1), ago(1), RunState::Skipped) },
+        run(14, JobId(2), ago(400), RunState::Lost),
+        run(15, JobId(3), ago(1), RunState::Failed),
+    ]);
+    record(&*store, 1, &runs).await;
+
+    let mut times = store.into_writer().last_times(&[JobId(1), JobId(2), JobId(4)], NOON, 4).await.unwrap();
+    times.sort_unstable();
+    assert_eq!(times, [(1, 60), (1, 40), (1, 30), (1, 2), (2, 400)].map(|(job, days)| (JobId(job), ago(days))));
 }

@@ -132,7 +132,12 @@ impl Session {
 
     /// Runs one statement in its own transaction, in one round trip.
     pub(crate) async fn alone(&self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
-        let (began, rows, ended) = futures::join!(self.batch_execute(BEGIN), query(self, text, values), self.batch_execute("COMMIT"));
+        self.together(query(self, text, values)).await
+    }
+
+    /// Like `alone`, for several statements. `work` must send all of them before it waits for the first.
+    pub(crate) async fn together<T>(&self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+        let (began, rows, ended) = futures::join!(self.batch_execute(BEGIN), work, self.batch_execute("COMMIT"));
         began?;
         let rows = rows?;
         ended?;

@@ -33,6 +33,9 @@ use columns::{Columns, RunRow, fits};
 
 /// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;
+/// Many flows are read by up to this many statements, each for at least this many.
+const FLOW_READS_MAX: usize = 8;
+const FLOWS_AT_ONCE_MIN: usize = 5;
 
 /// A batch in the form of the tables: each row once, in a fixed order, which prevents deadlocks between two writers.
 #[derive(Default)]
@@ -214,8 +217,15 @@ pub(super) async fn at_times(session: &Session, times: &[(JobId, UnixMs)], known
 }
 
 pub(super) async fn steps_of_flows(session: &Session, flows: &[RunId]) -> Outcome<Vec<Run>> {
+    // The server plans and reads the next flows while the rows of the previous ones are decoded here.
+    let reads =
+        Vec::from_iter(flows.chunks(flows.len().div_ceil(FLOW_READS_MAX).max(FLOWS_AT_ONCE_MIN)).map(|some| steps_of(session, some)));
+    Ok(session.together(futures::future::try_join_all(reads)).await?.into_iter().flatten().collect())
+}
+
+async fn steps_of(client: &Client, flows: &[RunId]) -> Outcome<Vec<Run>> {
     let (ids, days): (Vec<Uuid>, Vec<i32>) = flows.iter().map(|flow| (flow.0, days::bound(flow.instant()))).unzip();
-    session.alone(sql!("run_list_of_flows"), &[&ids, &days, &partitions(&days)]).await?.iter().map(read).collect()
+    query(client, sql!("run_list_of_flows"), &[&ids, &days, &partitions(&days)]).await?.iter().map(read).collect()
 }
 
 /// The partitions that can have runs for these days, each once.
@@ -277,6 +287,12 @@ pub(super) async fn last_of_each(session: &Session, jobs: &[JobId], until: UnixM
         }
     }
     Ok(last)
+}
+
+pub(super) async fn last_times(session: &Session, jobs: &[JobId], until: UnixMs, count: u32) -> Outcome<Vec<(JobId, UnixMs)>> {
+    let jobs = Vec::from_iter(jobs.iter().map(|job| job.0));
+    let rows = session.alone(sql!("run_times_of_each"), &[&jobs, &final_states(), &until.0, &i64::from(count)]).await?;
+    rows.iter().map(|row| Ok((JobId(row.try_get(0)?), UnixMs(row.try_get(1)?)))).collect()
 }
 
 /// Reads a run from the columns of a row. All queries of runs use the same order.
