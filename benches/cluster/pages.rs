@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use chrono_flow::model::JobSpec;
+use serde_json::json;
 
 use crate::api::Api;
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
@@ -16,6 +17,10 @@ use crate::takeover::ms;
 const SLOTS: u32 = 16;
 const DAYS: i64 = 30;
 const DAY_MS: i64 = 86_400_000;
+const STEPS: usize = 50;
+/// More than the overview shows.
+const FAILING: usize = 25;
+const RUNS_PAGE: &str = "/ui/runs";
 const TABS: usize = 100;
 /// How often a page refreshes itself (`src/ui/scripts/live.js`).
 const REFRESH: Duration = Duration::from_secs(3);
@@ -37,6 +42,17 @@ const RUNS: &str = "INSERT INTO runs
                 ON place = n % (SELECT count(*) FROM jobs)
         ) AS fires
     ) AS rows";
+/// One flow on each of the 30 days before `$2`. Its steps are the jobs from the id `$1` on, in a chain.
+const FLOWS: &str = "INSERT INTO runs (day, id, output_day, job_id, job_name, job_revision, trigger, scheduled_at, attempt, state,
+        worker_id, started_at, finished_at, exit_code, output_bytes, output_truncated, ledger, ledger_index, flow_id, flow)
+    SELECT at / 86400000, (prefix || lpad(to_hex(step + 1), 12, '0'))::uuid, at / 86400000, id, name, 1,
+        CASE step WHEN 0 THEN 'schedule' ELSE 'after' END, at, 1, 'succeeded', 'worker-1', at + step * 1000, at + step * 1000 + 900, 0, 0,
+        false, 1, 1, flow, json_build_object('id', flow, 'step', step, 'steps', steps, 'part', NULL, 'parts', NULL, 'worker', NULL,
+            'after', CASE step WHEN 0 THEN '[]' ELSE json_build_array(json_build_object('step', step - 1, 'on', 'success')) END,
+            'resumes', 0, 'released_at', to_char(to_timestamp(at / 1000 + step) AT TIME ZONE 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS.MSZ'))::text
+    FROM (SELECT id, name, id - $1::bigint AS step, count(*) OVER () AS steps FROM jobs WHERE id >= $1::bigint) AS steps,
+        generate_series($2::bigint - 29::bigint * 86400000, $2::bigint, 86400000) AS at,
+        concat(lpad(to_hex(at), 12, '0'), '70009000') AS prefix, CAST(prefix || '000000000000' AS uuid) AS flow";
 const FATES: &str = "INSERT INTO fates
     SELECT scope, scheduled_at / 300000, count(*), count(*) FILTER (WHERE state = 'succeeded'), count(*) FILTER (WHERE state = 'failed'), 0, 0,
         count(*) FILTER (WHERE state = 'skipped'), 0, 0
@@ -48,39 +64,89 @@ const FAILURES: &str = "INSERT INTO failures
 
 pub fn run(effort: Effort) -> Result<()> {
     let (jobs, runs, rounds) = (effort.pick(100_000, 10_000), effort.pick(5_000_000, 500_000), effort.pick(30, 10));
-    println!("\n## Pages, with {jobs} jobs and {runs} runs in PostgreSQL: {rounds} times each, one after the other\n");
+    println!("\n## Pages, with {jobs} jobs and {runs} runs in PostgreSQL: {rounds} rounds through all of them\n");
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
     cluster.populate((0..jobs).map(job))?;
     fill(&cluster.database, jobs as i64, runs, 1)?;
+    let leader = cluster.wait_ready()?;
+    let api = cluster.api(leader);
+    let root = add_flow(&api, &cluster.database)?;
     for sql in [FATES, FAILURES, "VACUUM ANALYZE"] {
         cluster.database.execute(sql, &[])?;
     }
-    let leader = cluster.wait_ready()?;
-    let api = cluster.api(leader);
-    println!("| page                                      | first byte, ms: p50 |   max | kB |");
-    println!("|-------------------------------------------|--------------------:|------:|---:|");
-    for path in paths(&api)? {
-        let (mut took, mut bytes) = (Vec::new(), 0);
-        for _ in 0..rounds {
-            let began = Instant::now();
-            let answer = api.open(&path, None)?;
-            took.push(ms(began.elapsed()));
-            bytes = answer.into_body().read_to_string()?.len();
-        }
-        took.sort_by(f64::total_cmp);
-        let name = path.split(['?', '%']).next().unwrap_or_default();
-        let name = if path.contains('?') {
-            format!("{name}?{}", path.split_once('?').map_or("", |(_, rest)| &rest[..rest.len().min(24)]))
-        } else {
-            name.to_owned()
-        };
-        println!("| {name:<41} | {:>19.1} | {:>5.1} | {:>2} |", median(took.clone()), percentile(&took, 100.0), bytes.div_ceil(1_000));
-    }
-    println!("\naim: 50 ms, 100 kB");
+    add_failures(&api)?;
+    compare(&api, &paths(&api, root)?, rounds)?;
+    println!("\naim: the overview and the grid (/ui/jobs/{root}) take at most 5 times as long as {RUNS_PAGE}");
     let pid = cluster.controller(leader)?.pid()?;
     let alone = share(pid)?;
     let with_tabs = while_open(&cluster, leader, || share(pid))?;
     println!("\n{TABS} open tabs take {:.1} % of a core ({with_tabs:.1} % with them, {alone:.1} % without); aim: 5 %", with_tabs - alone);
+    Ok(())
+}
+
+/// Each round opens every page, so that other load on the machine slows all of them alike. The first page is the measure.
+fn compare(api: &Api, paths: &[String], rounds: usize) -> Result<()> {
+    let mut results = vec![(Vec::new(), 0); paths.len()];
+    for _ in 0..rounds {
+        for (path, (took, bytes)) in paths.iter().zip(&mut results) {
+            let began = Instant::now();
+            let answer = api.open(path, None)?;
+            took.push(ms(began.elapsed()));
+            *bytes = answer.into_body().read_to_string()?.len();
+        }
+    }
+    let measure = median(results[0].0.clone());
+    println!("| page | first byte, ms: p50 | by {RUNS_PAGE} | max | kB |\n|---|--:|--:|--:|--:|");
+    for (path, (mut took, bytes)) in paths.iter().zip(results) {
+        took.sort_by(f64::total_cmp);
+        let usual = median(took.clone());
+        println!(
+            "| {path:<41.41} | {usual:>6.1} | {:>5.1} | {:>6.1} | {:>3} |",
+            usual / measure,
+            percentile(&took, 100.0),
+            bytes.div_ceil(1_000)
+        );
+    }
+    Ok(())
+}
+
+/// Creates jobs that follow each other. Returns the id of the first.
+fn add_chain(api: &Api, folder: &str, commands: &[&str]) -> Result<i64> {
+    for (step, command) in commands.iter().enumerate() {
+        let after = Vec::from_iter(step.checked_sub(1).map(|parent| format!("{folder}/step-{parent}")));
+        api.post("/jobs", &json!({"name": format!("{folder}/step-{step}"), "after": after, "command": command}).to_string())?;
+    }
+    api.job_id(&format!("{folder}/step-0"))
+}
+
+/// Creates a flow with a month of history. Returns its root.
+fn add_flow(api: &Api, database: &Database) -> Result<i64> {
+    let jobs = database.count("jobs")? + STEPS as i64;
+    let root = add_chain(api, "warehouse", &[":"; STEPS])?;
+    wait_recorded(database, jobs)?;
+    let rows = database.execute(FLOWS, &[&root, &(now().0 - DAY_MS / 2)])?;
+    ensure!(rows == DAYS as u64 * STEPS as u64, "the flow has {rows} runs");
+    Ok(root)
+}
+
+/// Only real failures put jobs in trouble. Every fifth one is in a flow.
+fn add_failures(api: &Api) -> Result<()> {
+    const FAILS: &str = "echo The disk is full; exit 1";
+    for n in 0..FAILING {
+        let commands: &[&str] = if n % 5 == 0 { &[":", ":", ":", FAILS, ":", ":", ":", ":"] } else { &[FAILS] };
+        api.post(&format!("/jobs/{}/run", add_chain(api, &format!("unlucky-{n}"), commands)?), r#"{"flow": true}"#)?;
+    }
+    // A page of runs that folds these flows would be a slower measure. So plain runs push them off it.
+    (1..=200).try_for_each(|job| api.run(job))?;
+    std::thread::sleep(REFRESH);
+    ensure!(api.get("/ui/")?.contains("The disk is full"), "the overview shows no failure");
+    Ok(())
+}
+
+fn wait_recorded(database: &Database, jobs: i64) -> Result<()> {
+    while database.count("jobs")? < jobs {
+        std::thread::sleep(Duration::from_millis(100));
+    }
     Ok(())
 }
 
@@ -101,9 +167,7 @@ fn job(n: usize) -> JobSpec {
 
 fn fill(database: &Database, jobs: i64, runs: i64, per_instant: i64) -> Result<()> {
     let began = Instant::now();
-    while database.count("jobs")? < jobs {
-        std::thread::sleep(Duration::from_millis(100)); // The recorder writes them.
-    }
+    wait_recorded(database, jobs)?;
     let to = now().0 - 60_000;
     let from = to - DAYS * DAY_MS;
     for day in from / DAY_MS..=to / DAY_MS {
@@ -118,13 +182,16 @@ fn fill(database: &Database, jobs: i64, runs: i64, per_instant: i64) -> Result<(
     Ok(())
 }
 
-fn paths(api: &Api) -> Result<Vec<String>> {
-    let failed: serde_json::Value = serde_json::from_str(&api.get("/runs?state=failed&limit=1")?)?;
+fn paths(api: &Api, root: i64) -> Result<Vec<String>> {
+    let failed: serde_json::Value = serde_json::from_str(&api.get("/runs?state=failed&trigger=schedule&limit=1")?)?;
     let (run, job) = (&failed[0]["id"], &failed[0]["job_id"]);
     let (run, at) = (run.as_str().context("a run has an id")?, failed[0]["scheduled_at"].as_str().context("a run has an instant")?);
     let month = format!("from={}", jiff::Timestamp::from_millisecond(now().0 - DAYS * DAY_MS + DAY_MS)?);
     Ok(vec![
+        RUNS_PAGE.into(),
         "/ui/".into(),
+        format!("/ui/jobs/{root}"),
+        "/ui/jobs?kind=flows".into(),
         "/ui/jobs".into(),
         "/ui/jobs?sort=next_run".into(),
         "/ui/jobs?folder=team-7".into(),
@@ -139,7 +206,6 @@ fn paths(api: &Api) -> Result<Vec<String>> {
         format!("/ui/jobs/{job}/definition"),
         format!("/ui/jobs/{job}/changes"),
         format!("/ui/jobs/{job}/edit"),
-        "/ui/runs".into(),
         "/ui/runs?show=failed".into(),
         "/ui/runs?folder=team-7".into(),
         "/ui/runs?worker=unknown".into(),

@@ -48,6 +48,9 @@ pub fn look(run: &Run) -> &'static str {
 }
 
 pub fn result(run: &Run) -> Markup {
+    if run.is_idle() {
+        return mark("intended", "Idle");
+    }
     mark(look(run), if Verdict::of_run(run).cause == Some(Cause::MarkedDone) { "Marked as done" } else { word(run.state) })
 }
 
@@ -130,6 +133,11 @@ pub fn warnings(all: &[Warning]) -> Markup {
 pub fn mark(class: &str, word: &str) -> Markup {
     let name = if class == "ready" { "succeeded" } else { class };
     html! { span class={ "state " (class) } { (icon(name)) (word) } }
+}
+
+/// Shows and hides the rows with the class `inner` in its `tbody`. It needs no script, and a refresh leaves it open.
+pub fn unfold(label: &str, job: &str) -> Markup {
+    html! { details.unfold { summary { (label) span.hidden { " of " (job) } } } }
 }
 
 /// The name of a job. Its folder is less prominent.

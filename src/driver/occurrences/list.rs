@@ -14,7 +14,7 @@ use chrono_flow_engine::query::live_runs;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::occurrences::history::{Family, needs_parts};
-use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, Scan};
 
 use super::reader::{Found, Reader, flow_of};
@@ -23,6 +23,8 @@ use super::reader::{Found, Reader, flow_of};
 const PAGE_RUNS_MAX: usize = 30_000;
 const READ_RUNS_MIN: usize = 8;
 const READ_RUNS_MAX: usize = 2_000;
+/// A search goes back through at most this many pages of idle occurrences.
+pub(super) const IDLE_PAGES_MAX: usize = 50;
 /// Up to this many jobs of a folder are read by their own lists.
 const LISTS_MAX: usize = 64;
 const FAILED: [RunState; 3] = [RunState::Failed, RunState::TimedOut, RunState::Lost];
@@ -212,7 +214,7 @@ impl Reader<'_> {
         Ok((found, live_end.max(stored.end)))
     }
 
-    /// The newest occurrence of a job that is done as a whole, and was due after `after`.
+    /// The newest occurrence of a job that is done as a whole and not idle, and was due after `after`.
     pub async fn newest_done(&mut self, job: JobId, after: Option<UnixMs>) -> Result<Option<Occurrence>, EngineError> {
         let mut query = OccurrenceQuery {
             job: Some(job),
@@ -221,12 +223,46 @@ impl Reader<'_> {
             limit: 1,
             ..OccurrenceQuery::default()
         };
-        let mut found = self.page(&query).await?.occurrences;
-        if found.iter().any(|it| it.is_partial) {
-            query.limit = READ_RUNS_MAX;
-            found = self.page(&query).await?.occurrences;
+        for _ in 0..IDLE_PAGES_MAX {
+            let page = self.page(&query).await?;
+            let is_last = page.next.is_none() || page.occurrences.is_empty();
+            let found = page.occurrences.into_iter().find(|it| !it.is_partial && it.verdict().is_success());
+            if found.is_some() || is_last {
+                return Ok(found);
+            }
+            (query.after, query.limit) = (page.next, READ_RUNS_MAX.min(query.limit * 32));
         }
-        Ok(found.into_iter().find(|it| !it.is_partial))
+        Ok(None)
+    }
+
+    /// See `OccurrencesApi::recent_occurrences`.
+    pub async fn recent(&mut self, jobs: &[JobId], count: usize) -> Result<Vec<Occurrence>, EngineError> {
+        let until = self.inner.clock.wall() + 1;
+        let asked = BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.root_of(*job)]));
+        let stored = self.stored(self.inner.store.last_times(&Vec::from_iter(asked.iter().copied()), until, count as u32)).await?;
+        let with_live = move |ledger: &Ledger| {
+            let open = ledger.open_runs().map(|run| (run.job, run.scheduled_at));
+            let ended = ledger.unrecorded().map(|(_, run)| (run.job_id, run.scheduled_at));
+            let live = open.chain(ended).filter(|(job, due)| *due < until && asked.contains(job));
+            last_of_each(Vec::from_iter(BTreeSet::from_iter(live.chain(stored))), count, |(job, _)| *job)
+        };
+        let times = self.inner.look(self.ledger.clone(), with_live).await;
+        // The flow of a root leads to its steps. Only those that ran without it need a search of their own.
+        let has_root = |job: JobId, due: UnixMs| {
+            let root = self.ledger.root_of(job);
+            root != job && times.binary_search(&(root, due)).is_ok()
+        };
+        let times = Vec::from_iter(times.iter().copied().filter(|(job, due)| !has_root(*job, *due)));
+
+        let mut all = Vec::new();
+        for it in self.families_at(times).await?.into_iter().flat_map(|family| family.occurrences) {
+            if it.cause != Some(Cause::Calendar) && jobs.contains(&it.job_id) {
+                let root = self.ledger.root_of(it.job_id);
+                all.extend(self.without_repaired(it, root).await?);
+            }
+        }
+        all.sort_by_key(|it| (it.job_id, it.due_at));
+        Ok(last_of_each(all, count, |it| it.job_id))
     }
 
     /// See `OccurrencesApi::last_occurrences`.
@@ -251,4 +287,10 @@ impl Reader<'_> {
         let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, it)));
         Ok(jobs.iter().filter_map(|job| last.remove(job)).collect())
     }
+}
+
+/// The last `count` items of each job. `sorted` has those of a job next to each other.
+fn last_of_each<T>(sorted: Vec<T>, count: usize, job_of: impl Fn(&T) -> JobId) -> Vec<T> {
+    let jobs = Vec::from_iter(sorted.iter().map(job_of));
+    sorted.into_iter().enumerate().filter(|(index, _)| jobs.get(index + count) != jobs.get(*index)).map(|(_, item)| item).collect()
 }

@@ -116,10 +116,14 @@ impl<'a> Reader<'a> {
             Vec::from_iter(found.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))));
         runs.extend(found.runs.into_values());
         let mut families = history::families(runs, &Today(&self.ledger));
+        // The steps of a flow share their date, and the way to the root of a long chain is slow.
+        let mut roots = BTreeMap::new();
         for family in &mut families {
             let found_by = family.found_by();
+            let mut dates = BTreeMap::new();
             for it in &mut family.occurrences {
-                it.date = self.date(it, found_by);
+                let root = *roots.entry(it.job_id).or_insert_with(|| self.ledger.root_of(it.job_id));
+                it.date = *dates.entry((root, it.due_at, it.moved_from)).or_insert_with(|| self.date(it, found_by));
             }
         }
         Ok(families)

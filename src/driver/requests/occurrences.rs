@@ -11,8 +11,9 @@ use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, Occurrence
 use chrono_flow_engine::query::occurrences::live::Today;
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
 use chrono_flow_engine::query::recorded::ON_HOLD;
-use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction, Unfit};
+use chrono_flow_ledger::{Command, FlowCommand, Ledger, OccurrenceCommand, Repair, RepairAction, Unfit};
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{
     AuditObject, Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, UnixMs,
 };
@@ -38,6 +39,29 @@ impl OccurrencesApi for EngineHandle {
 
     async fn last_occurrences(&self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
         Reader::lenient(&self.inner).last(jobs).await
+    }
+
+    async fn recent_occurrences(&self, jobs: &[JobId], count: usize) -> Result<Vec<Occurrence>, EngineError> {
+        Reader::lenient(&self.inner).recent(jobs, count).await
+    }
+
+    async fn families_at(&self, times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError> {
+        Reader::lenient(&self.inner).families_at(times.to_vec()).await
+    }
+
+    async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
+        let find = |ledger: &Ledger| {
+            let kept = ledger.kept_flows().filter(|(_, flow)| flow.members.len() > 1 && flow.state() == RunState::Failed);
+            let mut times = Vec::from_iter(kept.map(|(_, flow)| (flow.job(), flow.scheduled_at)));
+            // Only the health knows the flows of a lost ledger.
+            for (root, health) in ledger.health().iter().filter(|(_, health)| health.newest().is_some_and(|it| it.verdict.step > 0)) {
+                times.extend(health.left().map(|left| (root, left.last)));
+            }
+            times.sort_unstable_by_key(|(root, due)| (std::cmp::Reverse(*due), *root));
+            times.dedup();
+            times
+        };
+        self.inner.look_aside(self.inner.shared.ledger(), find).await
     }
 
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
@@ -86,6 +110,9 @@ impl OccurrencesApi for EngineHandle {
         let field = if matches!(asked, RepairRequest::RepeatOnly(_)) { "only" } else { "from" };
         let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
         let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
+        if let Some(unfit) = plan.command.as_ref().and_then(|command| reader.ledger.obstacle_to(command)) {
+            return Err(refusal(&reader.ledger, unfit, &Subject::default()).into());
+        }
         Ok(RepairPlan { command: plan.command.map(|command| Repair { overtaken, ..command }), ..plan })
     }
 
@@ -98,7 +125,9 @@ impl OccurrencesApi for EngineHandle {
                 RepairAction::RepeatOnly(_) => ("repeat_run", ", without later steps"),
                 RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } => ("repeat_run", ""),
             };
-            let label = format!("{step}{extent}, due at {}", root.due_at);
+            let more = repair.action.jobs().len().saturating_sub(1);
+            let others = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let label = format!("{step}{others}{extent}, due at {}", root.due_at);
             let object = AuditObject::Run { job: repair.action.job().unwrap_or_default(), label: &label, run };
             let audit = self.inner.audited(&requester, action, object);
             self.inner.ask(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))), audit, Subject::default()).await?;

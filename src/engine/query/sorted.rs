@@ -16,6 +16,8 @@ use super::upcoming::HeldUp;
 
 /// Ends each name and each value in `Entry::labels`. No label has it.
 const END: char = '\0';
+/// A page ends with the flow that reaches this many steps.
+const PAGE_STEPS_MAX: usize = 200;
 
 /// A request for one page.
 #[derive(Clone, Debug)]
@@ -23,6 +25,10 @@ pub struct Sorting {
     pub filter: JobFilter,
     /// Only these jobs.
     pub among: Option<HashSet<JobId>>,
+    /// Only roots and steps.
+    pub is_of_flows: bool,
+    /// A step has no row if its root matches. It is in `SortedJobs::steps`.
+    pub folds_steps: bool,
     pub order: JobOrder,
     /// Next runs count from this instant. It is the same for all pages of a list. Otherwise a job that fires would appear again.
     pub as_of: UnixMs,
@@ -36,9 +42,26 @@ pub struct SortedJobs {
     pub jobs: Vec<Job>,
     /// The position of each job.
     pub places: Vec<Place>,
+    /// The matching steps of each root, in the order of its flow.
+    pub steps: BTreeMap<JobId, Vec<JobId>>,
     /// Jobs on all pages that match.
     pub total: u64,
     pub has_more: bool,
+}
+
+impl SortedJobs {
+    fn add_steps(&mut self, steps_of: impl Fn(JobId) -> Vec<JobId>) {
+        let mut count = 0;
+        for job in &self.jobs {
+            if count >= PAGE_STEPS_MAX {
+                self.has_more = true;
+                break;
+            }
+            count += self.steps.entry(job.id).or_insert(steps_of(job.id)).len();
+        }
+        self.jobs.truncate(self.steps.len());
+        self.places.truncate(self.steps.len());
+    }
 }
 
 impl Sorting {
@@ -115,26 +138,48 @@ impl SortIndex {
             (Place { number, key, id: *id }, entry)
         }
         let row = |pair| row(pair, ledger, sorting);
-        let (rows, total) = if order.by == SortBy::Name && !is_filtered && sorting.among.is_none() {
+        let accepts = filter.matcher();
+        let passes_filter = |entry: &Entry| {
+            let head = entry.job.head();
+            accepts(head.name, head.is_enabled) && filter.labels.iter().all(|(name, value)| entry.has_label(name, value.as_deref()))
+        };
+        let roots = sorting.is_of_flows.then(|| ledger.roots());
+        let is_of_kind = |id| roots.as_ref().is_none_or(|roots| roots.contains(&id) || ledger.is_step(id));
+        let matches = |id, entry: &Entry| sorting.is_among(id) && is_of_kind(id) && (!is_filtered || passes_filter(entry));
+        let is_match = |id| self.entry(id).is_some_and(|entry| matches(id, entry));
+        let folded_into = |id| {
+            let root = (sorting.folds_steps && ledger.is_step(id)).then(|| ledger.root_of(id));
+            root.filter(|root| !ledger.is_step(*root) && is_match(*root))
+        };
+        let has_row = |((_, id), _): &(&(Box<str>, JobId), &Entry)| folded_into(*id).is_none();
+
+        let (rows, total) = if order.by == SortBy::Name && !is_filtered && sorting.among.is_none() && !sorting.is_of_flows {
             let after = sorting.after.clone().map_or(Unbounded, |after| Excluded((after.key, after.id)));
             let rows = match order.is_reversed {
-                false => self.by_name.range((after, Unbounded)).take(sorting.limit + 1).map(row).collect(),
-                true => self.by_name.range((Unbounded, after)).rev().take(sorting.limit + 1).map(row).collect(),
+                false => self.by_name.range((after, Unbounded)).filter(has_row).take(sorting.limit + 1).map(row).collect(),
+                true => self.by_name.range((Unbounded, after)).rev().filter(has_row).take(sorting.limit + 1).map(row).collect(),
             };
             (rows, self.by_name.len())
         } else {
-            let accepts = filter.matcher();
-            let matches = |entry: &Entry| {
-                let head = entry.job.head();
-                accepts(head.name, head.is_enabled) && filter.labels.iter().all(|(name, value)| entry.has_label(name, value.as_deref()))
-            };
             // The jobs of a folder lie next to each other.
             let prefix = filter.folder.as_ref().map(|folder| name_key(&format!("{folder}/"))).unwrap_or_default();
             let inside = self.by_name.range((prefix.clone(), JobId(i64::MIN))..).take_while(|((key, _), _)| key.starts_with(&*prefix));
-            let found = inside.filter(|((_, id), entry)| sorting.is_among(*id) && (!is_filtered || matches(entry)));
-            sorting.first_of(found.map(row))
+            let mut total = 0;
+            let found = inside.filter(|((_, id), entry)| matches(*id, entry)).inspect(|_| total += 1);
+            (sorting.first_of(found.filter(has_row).map(row)).0, total)
         };
-        sorting.page(rows, total, |entry| (search::as_it_fires(ledger, &entry.job), entry.job.bytes()))
+        let mut page = sorting.page(rows, total, |entry| (search::as_it_fires(ledger, &entry.job), entry.job.bytes()));
+        if sorting.folds_steps {
+            page.add_steps(|root| {
+                let flow = if ledger.is_step(root) { Vec::new() } else { ledger.job_flow(root, sorting.as_of).steps };
+                flow.iter().filter_map(|step| step.job_id).filter(|step| folded_into(*step) == Some(root) && is_match(*step)).collect()
+            });
+        }
+        page
+    }
+
+    fn entry(&self, id: JobId) -> Option<&Entry> {
+        self.by_name.get(&(name_key(self.of.get(&id)?.head().name), id))
     }
 
     /// Only looks at jobs that were changed.

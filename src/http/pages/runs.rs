@@ -1,5 +1,6 @@
 //! `/ui/runs`: the runs of all jobs, with filters and a search in their output.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use maud::Markup;
@@ -13,8 +14,8 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use chrono_flow_model::{JobId, Run, RunId, RunState};
-use chrono_flow_store::{JobFilter, RunSelection};
-use chrono_flow_ui::pages::runs::{Choices, Filters};
+use chrono_flow_store::{JobFilter, RunCursor, RunSelection};
+use chrono_flow_ui::pages::runs::{Choices, Filters, groups};
 use chrono_flow_ui::{self as ui, RunsPage};
 
 use super::jobs::health;
@@ -24,6 +25,9 @@ pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "tr
 
 /// How many runs a page shows.
 const RUNS_SHOWN: u32 = 100;
+/// If its runs fold into fewer rows than this, a page reads on, up to the maximum.
+const ROWS_MIN: usize = 25;
+const FOLDED_RUNS_MAX: usize = 500;
 /// The most matching lines on a page, and of one run.
 const LINES_SHOWN: usize = 100;
 const LINES_OF_RUN_SHOWN: usize = 5;
@@ -93,13 +97,24 @@ async fn list(
     cursor: Option<Cursor>,
 ) -> Result<Markup, Problem> {
     let Context { store, engine, .. } = &**visit.context;
-    let (found, next) = history::page_at(store, engine, selection, cursor, RUNS_SHOWN).await?;
+    let (mut found, mut next) = history::page_at(store, engine, selection, cursor, RUNS_SHOWN).await?;
+    // These filters ask for single runs, which a fold would hide.
+    let folds_flows = [page.show, page.filters.worker, page.filters.trigger].iter().all(|filter| filter.is_empty());
+    let mut families = Vec::new();
+    if folds_flows && !found.is_from_ledger {
+        next = fill(visit.context, selection, &mut found, next).await?;
+        let flows = BTreeMap::from_iter(found.runs.iter().filter_map(|run| Some((run.flow.as_ref()?.id, (run.job_id, run.scheduled_at)))));
+        if page.filters.job.is_empty() {
+            families = engine.families_at(&Vec::from_iter(flows.into_values())).await?;
+        }
+    }
     // A retry stands directly above its failed attempt, unless it is filtered out or on the previous page.
     let has_all = selection.filter.states.is_empty() && selection.is_indexed() && cursor.is_none();
     let retries = if has_all { Vec::new() } else { history::retries(store, engine, &found.runs, found.is_from_ledger).await };
     let page = RunsPage {
         runs: &found.runs,
         retries: &retries,
+        families: &families,
         searched_to: found.searched_to,
         next: next.map(|next| query.with_cursor(&next.to_string())),
         is_still: found.rows_read > LIVE_ROWS_MAX,
@@ -107,6 +122,34 @@ async fn list(
         ..page
     };
     Ok(ui::runs(&page, &visit.clock))
+}
+
+/// Reads on until the page has enough rows, and lets it end between two flows. Returns the position of the next page.
+async fn fill(
+    context: &Context,
+    selection: &RunSelection,
+    found: &mut history::Page,
+    mut next: Option<Cursor>,
+) -> Result<Option<Cursor>, Problem> {
+    while let Some(Cursor::After(end)) = next.filter(|_| found.searched_to.is_none() && !found.is_from_ledger) {
+        // The runs of a flow share their due time, and only the last one can have more runs.
+        let (whole, rest) = found.runs.split_at(found.runs.partition_point(|run| run.scheduled_at > end.scheduled_at));
+        let kept = if rest.iter().any(|run| run.flow.is_some()) { whole } else { &found.runs };
+        if groups::count(kept) >= ROWS_MIN || found.runs.len() >= FOLDED_RUNS_MAX || found.rows_read > LIVE_ROWS_MAX {
+            if let Some(last) = kept.last() {
+                next = Some(Cursor::After(RunCursor::of(last)));
+                found.runs.truncate(kept.len());
+            }
+            break;
+        }
+        let more;
+        (more, next) = history::page_at(&context.store, &context.engine, selection, next, RUNS_SHOWN).await?;
+        found.runs.extend(more.runs);
+        found.rows_read += more.rows_read;
+        found.searched_to = more.searched_to;
+        found.is_from_ledger = more.is_from_ledger;
+    }
+    Ok(next)
 }
 
 fn states(show: &str) -> Result<Vec<RunState>, Problem> {

@@ -1,4 +1,4 @@
-//! The list of jobs: folders, filters, the last 24 hours of each job, and actions for several jobs.
+//! The list of jobs: folders, filters, the last results of each job, and actions for several jobs.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +6,14 @@ use maud::{Markup, html};
 
 use crate::charts::{Day, Hours, strip};
 use crate::time::Clock;
-use crate::widgets::{button, icon, mark, name, number, plural, prose, query_value, state};
+use crate::widgets::{button, icon, mark, name, number, plural, prose, query_value, state, unfold};
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::order::{JobOrder, SortBy, name_key};
-use chrono_flow_model::{FolderInfo, Job, Occurrence, Run, UnixMs};
+use chrono_flow_model::{Deadline, FolderInfo, Job, Occurrence, Run, UnixMs};
 
 use super::job::{in_short, schedule};
 use super::occurrences;
+use super::overview::deadlines;
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
@@ -29,6 +30,12 @@ pub struct JobRow<'a> {
     pub day: Day,
     /// The steps of `day` whose skips are all on purpose.
     pub intended: BTreeSet<i32>,
+    /// The deadline that it has not met.
+    pub overdue: Option<Deadline>,
+    /// Its last occurrences, the oldest first.
+    pub recent: Vec<Occurrence>,
+    /// For a root: its steps that match the filters, in the order of the flow.
+    pub steps: Vec<JobRow<'a>>,
 }
 
 pub struct JobsPage<'a> {
@@ -45,10 +52,23 @@ pub struct JobsPage<'a> {
     pub last: &'a str,
     /// `yes`, `no`, or empty for both.
     pub paused: &'a str,
+    /// The list has only roots and steps.
+    pub is_of_flows: bool,
     pub rows: Vec<JobRow<'a>>,
     pub total: u64,
     /// The query for the next page.
     pub next: Option<String>,
+}
+
+impl JobsPage<'_> {
+    fn kind(&self) -> &'static str {
+        if self.is_of_flows { "flows" } else { "" }
+    }
+
+    /// A search shows the steps that it has found.
+    fn is_search(&self) -> bool {
+        [self.name, self.label, self.last].iter().any(|filter| !filter.is_empty()) || self.paused == "yes"
+    }
 }
 
 pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
@@ -74,6 +94,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     input type="hidden" name="folder" value=(page.folder);
                     input type="search" name="name" value=(page.name) placeholder="Name contains" aria-label="Name contains";
                     input name="label" value=(page.label) placeholder="Label, such as team=ops" aria-label="Label";
+                    (choice("kind", "Kind", KINDS, page.kind()))
                     (choice("last", "Last result", LAST, page.last))
                     (choice("paused", "Paused", PAUSED, page.paused))
                     (choice("sort", "Order", ORDERS, &page.order.to_string()))
@@ -118,6 +139,7 @@ const LAST: &[(&str, &str)] = &[
     ("unreachable", "Unreachable"),
     ("lost", "Lost"),
 ];
+const KINDS: &[(&str, &str)] = &[("", "Jobs and flows"), ("flows", "Only flows")];
 const PAUSED: &[(&str, &str)] = &[("", "Active or paused"), ("no", "Active"), ("yes", "Paused")];
 const ORDERS: &[(&str, &str)] = &[
     ("name", "By name"),
@@ -133,7 +155,7 @@ const ORDERS: &[(&str, &str)] = &[
 /// The address of this list in an order.
 fn first_page(page: &JobsPage, order: JobOrder) -> String {
     let filters = [("folder", page.folder), ("name", page.name), ("label", page.label), ("last", page.last), ("paused", page.paused)];
-    let given = filters.into_iter().filter(|(_, value)| !value.is_empty());
+    let given = filters.into_iter().chain([("kind", page.kind())]).filter(|(_, value)| !value.is_empty());
     format!("/ui/jobs?{}sort={order}", given.map(|(name, value)| format!("{name}={}&", query_value(value))).collect::<String>())
 }
 
@@ -232,32 +254,69 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                     th { input type="checkbox" aria-label="Select all on this page"; }
                     (sorter(page, SortBy::Name, "Job"))
                     th { "Last result" }
+                    th { "Last ten" }
                     th.schedule { "Schedule" }
-                    th { span.hidden { "Last 24 hours" } (hours.axis()) }
+                    th.day { "Last 24 hours" (hours.axis()) }
                     (sorter(page, SortBy::NextRun, &format!("Next run, {}", clock.zone_words())))
                     @if has_changes { (sorter(page, SortBy::Changed, "Changed")) }
                 }
             }
-            tbody {
-                @for row in &page.rows {
-                    @let job = row.job;
-                    tr {
-                        td { input type="checkbox" name="job" value=(job.id) aria-label={ "Select " (job.spec.name) }; }
-                        td.job { (name(job.id, &job.spec.name)) }
-                        td { (last_result(row, clock)) }
-                        td.short.schedule title=[job.spec.schedule.as_deref()] {
-                            (prose(schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule")))
-                            @let ties = in_short(&job.spec).join(" · ");
-                            @if !ties.is_empty() { br; span.muted title=(ties) { (ties) } }
-                            @if row.has_deleted_link { br; (mark("skipped", "Waits for a deleted job")) }
-                        }
-                        td.grow {
-                            @if job.spec.after.is_empty() { (strip(&row.day, &row.intended, row.last.as_ref().map(|run| run.state), &hours)) }
-                            @else { a.muted href={ "/ui/runs?job=" (job.id) } { "Show the runs of this step" } }
-                        }
-                        td.num { @if let Some(next) = row.next { (clock.when(next)) } }
-                        @if has_changes { td.num { (clock.distance(job.updated_at)) } }
-                    }
+            @for row in &page.rows {
+                tbody data-key=(row.job.id) {
+                    tr { (cells(page, row, &hours, clock)) }
+                    @for step in &row.steps { tr.inner { (cells(page, step, &hours, clock)) } }
+                }
+            }
+        }
+    }
+}
+
+fn cells(page: &JobsPage, row: &JobRow, hours: &Hours, clock: &Clock) -> Markup {
+    let job = row.job;
+    html! {
+        td { input type="checkbox" name="job" value=(job.id) aria-label={ "Select " (job.spec.name) }; }
+        td.job {
+            (name(job.id, &job.spec.name))
+            @if !row.steps.is_empty() && !page.is_search() { (unfold(&steps_in_words(&row.steps), &job.spec.name)) }
+        }
+        td.latest { (last_result(row, clock)) }
+        td.recent { (recent(&row.recent, clock)) }
+        td.schedule title=[job.spec.schedule.as_deref()] {
+            p { (prose(schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule"))) }
+            @let ties = in_short(&job.spec).join(" · ");
+            @if !ties.is_empty() { p.muted title=(ties) { (ties) } }
+            @if row.has_deleted_link { (mark("skipped", "Waits for a deleted job")) }
+        }
+        td.day {
+            @if job.spec.after.is_empty() { (strip(&row.day, &row.intended, row.last.as_ref().map(|run| run.state), hours)) }
+            @else { a.muted href={ "/ui/runs?job=" (job.id) } { "Show the runs of this step" } }
+        }
+        td.num.coming-at { @if let Some(next) = row.next { (clock.when(next)) } }
+        @if page.order.by == SortBy::Changed { td.num { (clock.distance(job.updated_at)) } }
+    }
+}
+
+/// The root counts as a step. A fold must not hide the steps that will keep its flow from being done.
+fn steps_in_words(steps: &[JobRow]) -> String {
+    let counts = [
+        (steps.len() + 1, "steps"),
+        (steps.iter().filter(|step| step.is_paused).count(), "paused"),
+        (steps.iter().filter(|step| step.overdue.is_some()).count(), "overdue"),
+        (steps.iter().filter(|step| step.has_deleted_link).count(), "waiting for a deleted job"),
+    ];
+    Vec::from_iter(counts.iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!("{count} {word}"))).join(", ")
+}
+
+/// A mark for each result. Keyboards skip them, because the page of the job has the same links.
+fn recent(all: &[Occurrence], clock: &Clock) -> Markup {
+    let words = Vec::from_iter(all.iter().map(|it| occurrences::word(it.verdict())));
+    html! {
+        @if !all.is_empty() {
+            span.hidden { "Oldest first: " (words.join(", ")) }
+            span.results aria-hidden="true" {
+                @for (it, word) in all.iter().zip(&words) {
+                    @let run = it.step.as_ref().and_then(|step| step.run_id).unwrap_or(it.run_id);
+                    a class=(occurrences::look_of(it.verdict())) href={ "/ui/runs/" (run) } tabindex="-1" title={ (word) ": " (clock.with_day(it.due_at)) } {}
                 }
             }
         }
@@ -268,10 +327,11 @@ fn last_result(row: &JobRow, clock: &Clock) -> Markup {
     let open = row.last.as_ref().filter(|run| !run.state.is_final());
     html! {
         @if row.is_paused { (mark("paused", "Paused")) " " }
+        @if let Some(deadline) = &row.overdue { (deadlines::state(deadline)) " " }
         // A pause ends no trouble.
         @if let Some(it) = row.occurrence.as_ref().filter(|it| !row.is_paused || it.result.is_undone()) {
             (open.filter(|run| run.id == it.run_id).map_or_else(|| occurrences::result(it.verdict()), |run| state(run.state)))
-            br; small { (occurrences::day(it, clock)) }
+            " " small { (occurrences::day(it, clock)) }
         } @else if let Some(run) = row.last.as_ref().filter(|_| !row.is_paused) { (state(run.state)) }
     }
 }

@@ -1,6 +1,6 @@
 //! `chrono-flow run list`
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
@@ -13,7 +13,7 @@ use crate::screen::{Screen, or_empty, pairs};
 use crate::{many, times};
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::RunId;
+use chrono_flow_model::{Reason, RunId, RunState};
 
 use super::describe::{cpu, memory, reasons, took, verdict};
 use super::member::Member;
@@ -93,7 +93,7 @@ fn read<T: DeserializeOwned>(api: &Api, path: &str, selection: &Selection, count
 fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
     let lines = if screen.format == Format::Wide { last_lines(api, runs) } else { HashMap::new() };
     let has_parts = runs.iter().any(|member| member.is_part() || member.has_parts());
-    let row = |member @ Member { run, .. }: &Member| {
+    let row = |(member @ Member { run, .. }, folded): (&Member, usize)| {
         let mut row = vec![
             run.id.to_string(),
             run.job_name.clone(),
@@ -106,7 +106,7 @@ fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
             run.trigger.to_string(),
             or_empty(run.worker_id.as_ref()),
             pairs(&run.parameters),
-            reasons(run),
+            if folded == 0 { reasons(run) } else { format!("idle, {} times (-o wide lists them)", folded + 1) },
             or_empty(lines.get(&run.id)),
         ];
         if has_parts {
@@ -121,7 +121,32 @@ fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
     if has_parts {
         heading.insert(PART_COLUMN, "PART");
     }
-    screen.table(&heading, runs.iter().map(row).collect())
+    let shown =
+        if matches!(screen.format, Format::Wide | Format::Name) { runs.iter().map(|run| (run, 0)).collect() } else { fold_idle(runs) };
+    screen.table(&heading, shown.into_iter().map(row).collect())
+}
+
+/// The newest idle run of a job stands for those directly before it, and has their number. The steps that they have skipped get no row.
+fn fold_idle(runs: &[Member]) -> Vec<(&Member, usize)> {
+    let has_reason = |member: &Member, reason| member.run.reason.as_ref().is_some_and(|own| *own == reason);
+    let is_idle = |member: &Member| member.run.state == RunState::Succeeded && has_reason(member, Reason::Idle) && !member.is_part();
+    let flow_of = |member: &Member| member.flow.as_ref().map(|place| place.id);
+    let idle_flows: HashSet<RunId> = runs.iter().filter(|member| is_idle(member)).filter_map(flow_of).collect();
+    let mut rows: Vec<(&Member, usize)> = Vec::new();
+    let mut newest = HashMap::new();
+    for member in runs {
+        if is_idle(member) {
+            let position = *newest.entry(member.run.job_id).or_insert(rows.len());
+            match rows.get_mut(position) {
+                Some((_, folded)) => *folded += 1,
+                None => rows.push((member, 0)),
+            }
+        } else if !has_reason(member, Reason::Upstream) || flow_of(member).is_none_or(|flow| !idle_flows.contains(&flow)) {
+            newest.remove(&member.run.job_id);
+            rows.push((member, 0));
+        }
+    }
+    rows
 }
 
 /// The last line of output of each failed run, by id. Skips those that can't be read.

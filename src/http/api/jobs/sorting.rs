@@ -17,7 +17,8 @@ pub fn order(query: &Query) -> Result<Option<JobOrder>, Problem> {
 /// The page that the query asks for.
 pub fn read(query: &Query, filter: JobFilter, now: UnixMs, limit: u32) -> Result<Sorting, Problem> {
     let order = order(query)?.unwrap_or_default();
-    let first = Sorting { filter, among: None, order, as_of: now, after: None, limit: limit as usize };
+    let first =
+        Sorting { filter, among: None, is_of_flows: false, folds_steps: false, order, as_of: now, after: None, limit: limit as usize };
     let Some(text) = query.one("cursor")? else { return Ok(first) };
     let (as_of, after) =
         read_cursor(text, order).ok_or_else(|| not_allowed("cursor", text, "a cursor of this list, with the same `sort`"))?;

@@ -101,7 +101,7 @@ pub async fn retries(store: &StoreGuard, engine: &EngineGuard, runs: &[Run], is_
     let has_none =
         |run: &Run| engine.job(run.job_id).is_some_and(|job| job.revision == run.job_revision && job.spec.retry.max_attempts == 1);
     let may_have_one = |run: &&Run| run.state == RunState::Lost || run.state.is_failure() && !has_none(run);
-    let mut fires: Vec<_> = runs.iter().filter(may_have_one).map(|run| (run.scheduled_at, run.job_id)).collect();
+    let mut fires: Vec<_> = runs.iter().filter(may_have_one).map(|run| (run.scheduled_at, run.job_id, run.is_part())).collect();
     fires.sort_unstable();
     fires.dedup();
     let between = |job, since: UnixMs, until: UnixMs| RunSelection {
@@ -110,7 +110,15 @@ pub async fn retries(store: &StoreGuard, engine: &EngineGuard, runs: &[Run], is_
     };
     let (Some(first), Some(last)) = (fires.first(), fires.last()) else { return Vec::new() };
     let mut retries = engine.scan_live(&between(None, first.0, last.0), None, LIVE_RETRIES_MAX).await.runs;
-    let of_fires: Vec<_> = fires.iter().filter(|_| !is_from_ledger).map(|(at, job)| between(Some(*job), *at, *at)).collect();
+    if is_from_ledger {
+        return retries;
+    }
+    // One query finds all but the retries of parts.
+    let whole = Vec::from_iter(fires.iter().map(|(at, job, _)| (*job, *at)));
+    let first_attempts = Vec::from_iter(runs.iter().filter(|run| run.trigger != Trigger::Retry).map(|run| run.id));
+    let Ok(stored) = store.runs_at(&whole, &first_attempts).await else { return retries };
+    retries.extend(stored.into_iter().filter(|run| run.trigger == Trigger::Retry));
+    let of_fires: Vec<_> = fires.iter().filter(|(.., is_part)| *is_part).map(|(at, job, _)| between(Some(*job), *at, *at)).collect();
     for some in of_fires.chunks(AT_ONCE) {
         let scans: Vec<_> = some.iter().map(|selection| store.scan(selection, None, RETRIES_PAGE_ROWS as usize)).collect();
         let Ok(found) = try_join_all(scans).await else { break };

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
-use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::occurrences::history::{Edges, families};
@@ -15,7 +14,7 @@ use chrono_flow_store::RunFilter;
 /// Where the engine keeps no health, this many jobs are judged, each by this many runs.
 const JOBS_MAX: u32 = 60;
 const RUNS_MAX: u32 = 100;
-/// The flows of the last day are sought among this many undone occurrences.
+/// This many undone flows of the last day are read.
 const UNDONE_MAX: usize = 500;
 
 /// The states of runs that have failed, may have failed, or were skipped.
@@ -66,22 +65,14 @@ impl Edges for NoEdges {
     }
 }
 
-/// The flows of the last day that a later step has left undone.
-pub async fn undone_flows(visit: &Visit<'_>) -> Result<Vec<Occurrence>, Problem> {
+/// The undone flows of the last day, and at most `older_max` before it, newest first. The ledger names them, so nothing is searched.
+pub async fn undone_flows(visit: &Visit<'_>, older_max: usize, is_wanted: impl Fn(JobId) -> bool) -> Result<Vec<Occurrence>, Problem> {
     let engine = &visit.context.engine;
-    let since = visit.now() - DAY_MS;
-    // The ledger knows how many there can be. That saves most searches, above all the long one for incomplete flows.
-    let kept = engine.failed_flows(None, since).await.map_or(0, |flows| flows.count as usize);
-    let is_lost =
-        |health: &JobHealth| health.newest().is_some_and(|it| it.verdict.result == OccurrenceResult::Unknown && it.times.last >= since);
-    let has_lost = engine.jobs_in_trouble(None).iter().any(|(_, health)| is_lost(health));
-    let mut flows = Vec::new();
-    for result in [OccurrenceResult::Failed, OccurrenceResult::Incomplete, OccurrenceResult::Unknown] {
-        let may_have_more = if result == OccurrenceResult::Unknown { has_lost } else { flows.len() < kept };
-        if may_have_more {
-            let query = OccurrenceQuery { results: vec![result], since: Some(since), limit: UNDONE_MAX, ..OccurrenceQuery::default() };
-            flows.extend(engine.occurrences(query).await?.occurrences.into_iter().filter(|it| it.step.is_some()));
-        }
-    }
+    let mut times = engine.unfinished_flows().await?;
+    times.retain(|(root, _)| is_wanted(*root));
+    times.truncate(UNDONE_MAX.min(times.partition_point(|(_, due)| *due >= visit.now() - DAY_MS) + older_max));
+    let roots = engine.families_at(&times).await?.into_iter().filter_map(|family| family.occurrences.into_iter().next());
+    let mut flows = Vec::from_iter(roots.filter(|it| it.result.is_undone() || it.result == OccurrenceResult::Unknown));
+    flows.sort_by_key(|it| std::cmp::Reverse(it.due_at));
     Ok(flows)
 }

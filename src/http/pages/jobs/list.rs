@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use futures::TryFutureExt as _;
 use maud::Markup;
 
 use crate::api::jobs::sorting;
@@ -16,8 +17,8 @@ use crate::pages::visit::Visit;
 use chrono_flow_api::views::jobs::{after_pause, in_words, next_fires};
 use chrono_flow_engine::api::{SortedJobs, Sorting};
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::jobs::order::Place;
-use chrono_flow_model::{Job, JobId, RunState, Scope};
+use chrono_flow_model::jobs::order::{Place, SortBy};
+use chrono_flow_model::{DeadlineState, Job, JobId, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter, StoreError};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
 use chrono_flow_ui::{self as ui, JobRow, JobsPage};
@@ -26,6 +27,7 @@ use super::health;
 
 /// How many jobs a page shows.
 const JOBS_SHOWN: u32 = 50;
+const RESULTS_SHOWN: usize = 10;
 /// How many jobs are read at once.
 const JOBS_AT_ONCE: usize = 500;
 /// One page checks the last runs of at most this many jobs.
@@ -56,33 +58,24 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
         folder: optional(&folder),
         within: None,
     };
-    let asked = sorting::read(query, filter, visit.now(), JOBS_SHOWN)?;
+    let mut asked = sorting::read(query, filter, visit.now(), JOBS_SHOWN)?;
+    asked.is_of_flows = match &*given("kind")? {
+        "" => false,
+        "flows" => true,
+        other => return Err(not_allowed("kind", other, "flows")),
+    };
+    // A step has a change and an age of its own. And the engine does not know the last runs, so it can't say whether a root matches.
+    asked.folds_steps = matches!(asked.order.by, SortBy::Name | SortBy::NextRun) && matches!(&*last, "" | "bad");
     let failing = Vec::from_iter(health::jobs_in_trouble(visit).await?.into_iter().map(|(job, _)| job));
     let (page, next) = find(context, asked.clone(), &last, &failing).await?;
-    let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
-    let (mut last_runs, days, flows) =
-        futures::try_join!(lookup::last_runs(context, &page.jobs), visit.last_days(&scopes), health::undone_flows(visit))?;
-    let occurrences = context.engine.last_occurrences(&Vec::from_iter(page.jobs.iter().map(|job| job.id))).await?;
-    let mut rows = Vec::new();
-    for (job, mut day) in page.jobs.iter().zip(days) {
-        flows.iter().filter(|flow| flow.job_id == job.id).for_each(|flow| recount(&mut day.steps, flow));
-        let paused_by = context.engine.paused_by(&job.spec.name);
-        let next = next_fires(job, context.engine.agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
-            .first()
-            .copied();
-        let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        let has_deleted_link = !context.engine.deleted_links(job.id).is_empty();
-        rows.push(JobRow {
-            job,
-            in_words: in_words(&job.spec),
-            next,
-            is_paused,
-            has_deleted_link,
-            last: last_runs.newest.remove(&job.id),
-            occurrence: occurrences.iter().find(|it| it.job_id == job.id).cloned(),
-            intended: super::skips::intended(context, job, &day.steps),
-            day,
-        });
+    let steps_of = |root: &Job| page.steps.get(&root.id).into_iter().flatten().filter_map(|step| visit.job(*step));
+    let jobs = Vec::from_iter(page.jobs.iter().flat_map(|job| std::iter::once(job.clone()).chain(steps_of(job))));
+    let mut rows: Vec<JobRow> = Vec::new();
+    for row in read_rows(visit, &jobs).await? {
+        match rows.last_mut().filter(|root| page.steps.get(&root.job.id).is_some_and(|steps| steps.contains(&row.job.id))) {
+            Some(root) => root.steps.push(row),
+            None => rows.push(row),
+        }
     }
     let next = next.map(|after| query.with_cursor(&sorting::cursor(&asked, &after)));
     let failing = context.engine.job_names(&failing);
@@ -99,12 +92,51 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
             label: &label,
             last: &last,
             paused: &paused,
+            is_of_flows: asked.is_of_flows,
             rows,
             total: page.total,
             next,
         },
         &visit.clock,
     ))
+}
+
+async fn read_rows<'a>(visit: &Visit<'_>, jobs: &'a [Job]) -> Result<Vec<JobRow<'a>>, Problem> {
+    let context = visit.context;
+    let ids = Vec::from_iter(jobs.iter().map(|job| job.id));
+    let scopes = Vec::from_iter(ids.iter().copied().map(Scope::Job));
+    let (mut last_runs, days, flows, occurrences, mut recent) = futures::try_join!(
+        lookup::last_runs(context, jobs),
+        visit.last_days(&scopes),
+        health::undone_flows(visit, 0, |root| ids.contains(&root)),
+        context.engine.last_occurrences(&ids).err_into(),
+        context.engine.recent_occurrences(&ids, RESULTS_SHOWN).err_into(),
+    )?;
+    let mut rows = Vec::new();
+    for (job, mut day) in jobs.iter().zip(days) {
+        flows.iter().filter(|flow| flow.job_id == job.id && flow.step.is_some()).for_each(|flow| recount(&mut day.steps, flow));
+        let paused_by = context.engine.paused_by(&job.spec.name);
+        let next = next_fires(job, context.engine.agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
+            .first()
+            .copied();
+        let is_paused = !job.spec.is_enabled || paused_by.is_some();
+        let has_deleted_link = !context.engine.deleted_links(job.id).is_empty();
+        rows.push(JobRow {
+            job,
+            in_words: in_words(&job.spec),
+            next,
+            is_paused,
+            has_deleted_link,
+            last: last_runs.newest.remove(&job.id),
+            occurrence: occurrences.iter().find(|it| it.job_id == job.id).cloned(),
+            intended: super::skips::intended(context, job, &day.steps),
+            day,
+            recent: recent.extract_if(.., |it| it.job_id == job.id).collect(),
+            overdue: context.engine.deadline(job.id).filter(|it| it.state == DeadlineState::Overdue),
+            steps: Vec::new(),
+        });
+    }
+    Ok(rows)
 }
 
 /// The labels in the text of the filter. A comma separates labels, but a value can have one too. So the longest label that a job has wins.

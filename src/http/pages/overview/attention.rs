@@ -1,7 +1,7 @@
 //! Describes the jobs in trouble, for “Needs attention”.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -12,12 +12,14 @@ use crate::message::problem::Problem;
 use crate::pages::jobs::health;
 use crate::pages::visit::Visit;
 use chrono_flow_model::occurrences::health::Undone;
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::output::last_line;
-use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Run, RunState, Trigger, Verdict};
+use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Role, Run, RunState, Trigger, UnixMs, Verdict};
 use chrono_flow_ui::pages::overview::attention::Concern;
 
 const SHOWN: usize = 20;
+pub const EARLIER_SHOWN: usize = 5;
 /// This many jobs are examined at once, because each needs a connection to the database.
 const AT_ONCE: usize = 4;
 const TAIL_BYTES: u64 = 4_096;
@@ -30,6 +32,19 @@ pub struct Attention {
     pub runs: Vec<Run>,
     pub concerns: Vec<Concern>,
     pub has_more: bool,
+    /// Other occurrences that are not done.
+    pub earlier: Vec<Occurrence>,
+}
+
+impl Attention {
+    /// Keeps the newest ones that have no other entry.
+    pub fn add_earlier(&mut self, more: impl Iterator<Item = Occurrence>) {
+        let has_entry = |it: &Occurrence| self.runs.iter().any(|run| (run.job_id, run.scheduled_at) == (it.job_id, it.due_at));
+        self.earlier.extend(more.filter(|it| !it.is_manual && !has_entry(it)));
+        self.earlier.sort_by_key(|it| (Reverse(it.due_at), it.job_id));
+        self.earlier.dedup_by_key(|it| it.run_id);
+        self.earlier.truncate(EARLIER_SHOWN);
+    }
 }
 
 struct Troubled<'a> {
@@ -38,17 +53,30 @@ struct Troubled<'a> {
     newest: &'a Undone,
 }
 
+impl Troubled<'_> {
+    /// Those of a step are also those of its root.
+    fn earlier_times(&self) -> impl Iterator<Item = (JobId, UnixMs)> {
+        let earlier = self.health.left().filter(|times| times.last < self.newest.times.last && self.job.spec.after.is_empty());
+        earlier.map(|times| (self.job.id, times.last))
+    }
+
+    fn occurrence<'a>(&self, families: &'a [Family]) -> Option<&'a Occurrence> {
+        let own = families.iter().filter_map(|family| family.of(self.job.id)).filter(|it| it.due_at == self.newest.times.last);
+        own.max_by_key(|it| (it.result != OccurrenceResult::Excused, it.is_repaired))
+    }
+}
+
 pub async fn find(visit: &Visit<'_>) -> Result<Attention, Problem> {
     let engine = &visit.context.engine;
     let mut all = health::jobs_in_trouble(visit).await?;
-    all.sort_by_key(|(job, health)| (Reverse(health.newest().map(|it| it.times.last)), *job));
-    let ids: HashSet<JobId> = all.iter().map(|(job, _)| *job).collect();
+    all.sort_by_cached_key(|(job, health)| (Reverse(health.newest().map(|it| it.times.last)), *job));
+    let newest_of: HashMap<JobId, &Undone> = all.iter().filter_map(|(job, health)| Some((*job, health.newest()?))).collect();
     let mut shown = Vec::new();
     for (id, health) in &all {
         let Some((job, newest)) = visit.job(*id).zip(health.newest()) else { continue };
         // The entry of a parent stands for the steps that only followed it.
         let mut parents = job.spec.after.iter().filter_map(|edge| engine.job_named(&edge.job));
-        if !newest.verdict.follows_parent() || !parents.any(|parent| ids.contains(&parent.id)) {
+        if !newest.verdict.follows_parent() || !parents.any(|parent| newest_of.contains_key(&parent.id)) {
             shown.push(Troubled { job, health, newest });
         }
         if shown.len() > SHOWN {
@@ -57,24 +85,36 @@ pub async fn find(visit: &Visit<'_>) -> Result<Attention, Problem> {
     }
     let mut attention = Attention { has_more: shown.len() > SHOWN, ..Attention::default() };
     shown.truncate(SHOWN);
-    let occurrences = engine.last_occurrences(&Vec::from_iter(shown.iter().map(|it| it.job.id))).await?;
+    let mut earlier = Vec::from_iter(shown.iter().flat_map(Troubled::earlier_times));
+    earlier.sort_by_key(|(_, due)| Reverse(*due));
+    earlier.truncate(EARLIER_SHOWN);
+    let times = Vec::from_iter(shown.iter().map(|it| (it.job.id, it.newest.times.last)).chain(earlier.iter().copied()));
+    let families = engine.families_at(&times).await?;
+    // The entry of a root also stands for the step that has its cause.
+    let causes = Vec::from_iter(shown.iter().filter_map(|it| it.occurrence(&families)?.step.as_ref()?.run_id));
+    shown.retain(|it| it.occurrence(&families).is_none_or(|own| own.step.is_some() || !causes.contains(&own.run_id)));
     for some in shown.chunks(AT_ONCE) {
-        attention.concerns.extend(join_all(Vec::from_iter(some.iter().map(|it| describe(visit, it, &occurrences)))).await);
+        attention.concerns.extend(join_all(Vec::from_iter(some.iter().map(|it| describe(visit, it, &families)))).await);
     }
     for Troubled { job, newest, .. } in shown {
         let row = Run::blank(newest.run, job.id, Trigger::Schedule, newest.times.last, RunState::Failed);
         attention.runs.push(Run { job_name: job.spec.name.to_string(), ..row });
     }
+    let roots = families.into_iter().filter_map(|family| family.occurrences.into_iter().next());
+    attention.add_earlier(roots.filter(|it| it.result.is_undone() && earlier.contains(&(it.job_id, it.due_at))));
     Ok(attention)
 }
 
 /// The health is enough for an entry. The history only adds details.
-async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, occurrences: &[Occurrence]) -> Concern {
+async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, families: &[Family]) -> Concern {
     let Troubled { job, health, newest } = troubled;
-    let occurrence = occurrences.iter().find(|it| it.job_id == job.id && it.due_at == newest.times.last);
+    let occurrence = troubled.occurrence(families);
     let step = occurrence.and_then(|it| it.step.as_ref());
     let culprit = step.and_then(|step| step.run_id).unwrap_or(newest.run);
-    let culprit = history::run(&visit.context.store, &visit.context.engine, culprit).await.ok().flatten();
+    let culprit = match families.iter().find_map(|family| family.run(culprit)) {
+        Some(run) => Some(run.clone()),
+        None => history::run(&visit.context.store, &visit.context.engine, culprit).await.ok().flatten(),
+    };
     let own = culprit.as_ref().filter(|run| run.job_id == job.id && Verdict::of_run(run) == newest.verdict);
     Concern {
         verdict: Some(occurrence.map(Occurrence::verdict).filter(|it| *it == Verdict::OPEN).unwrap_or(newest.verdict)),
@@ -83,7 +123,8 @@ async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, occurrences: &[Occ
         since: health.left().next().map(|times| times.first),
         is_retried: occurrence.is_some_and(|it| it.result == OccurrenceResult::Open && it.is_repaired),
         culprit: culprit.as_ref().map(|run| run.id),
-        last_line: tail(visit, own).await,
+        last_line: tail(visit, culprit.as_ref().filter(|run| run.state != RunState::Succeeded)).await,
+        may_repair: visit.context.caller.rights.on_job(&job.spec.name) >= Some(Role::Operator),
     }
 }
 

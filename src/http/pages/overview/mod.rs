@@ -19,6 +19,7 @@ use chrono_flow_model::fates::start_of;
 use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
+use chrono_flow_ui::pages::overview::deadlines;
 use chrono_flow_ui::pages::runs::attempts;
 use chrono_flow_ui::{self as ui, Overview, last_day};
 
@@ -29,7 +30,7 @@ const HOUR_MS: i64 = 3_600_000;
 const TROUBLE_LOOKED_AT: u32 = 500;
 const MARKS_SHOWN: usize = 100;
 const RUNNING_SHOWN: usize = 50;
-const COMING_SHOWN: usize = 10;
+const COMING_SHOWN: usize = 8;
 
 /// `GET /ui`
 pub async fn without_slash(_: Arc<Context>, _: Request) -> Answer {
@@ -45,10 +46,15 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
-    let attention = attention::find(visit).await?;
-    let marks = marks(visit, &bad_runs(visit).await?).await;
-    let mut day = visit.last_days(&[Scope::All]).await?.remove(0);
-    let flows = health::undone_flows(visit).await?;
+    let (mut attention, marks, mut days, mut flows) = futures::try_join!(
+        attention::find(visit),
+        marks(visit),
+        visit.last_days(&[Scope::All]),
+        health::undone_flows(visit, attention::EARLIER_SHOWN, |_| true)
+    )?;
+    attention.add_earlier(flows.iter().filter(|flow| visit.job(flow.job_id).is_some()).cloned());
+    let mut day = days.remove(0);
+    flows.retain(|flow| flow.step.is_some() && flow.due_at >= visit.now() - 24 * HOUR_MS);
     flows.iter().for_each(|flow| recount(&mut day.steps, flow));
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
     let running = engine.live_runs(&running, None, RUNNING_SHOWN).await;
@@ -64,6 +70,8 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         trouble: &attention.runs,
         concerns: &attention.concerns,
         has_more_trouble: attention.has_more,
+        earlier: &attention.earlier,
+        deadlines: &engine.deadlines(None, deadlines::READ_MAX).await?,
         running: &running,
         backfills: &Vec::from_iter(engine.backfills(None).into_iter().filter(|backfill| backfill.ended_at.is_none())),
         plan: plan.as_deref(),
@@ -92,7 +100,10 @@ fn is_calm(run: &Run) -> bool {
 /// The newest runs of the last day that did not succeed. Flows and calendars skip runs all the time, which must not hide older failures.
 async fn bad_runs(visit: &Visit<'_>) -> Result<Vec<Run>, Problem> {
     let mut filter = RunFilter { states: health::bad_states(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
-    let mut runs = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
+    let mut runs = visit.runs(&filter, MARKS_SHOWN as u32).await?;
+    if runs.len() == MARKS_SHOWN && runs.iter().filter(|run| is_calm(run) || run.retry_of.is_some()).count() > MARKS_SHOWN / 2 {
+        runs = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
+    }
     if runs.len() >= TROUBLE_LOOKED_AT as usize && runs.iter().any(is_calm) {
         filter.states.retain(|state| *state != RunState::Skipped);
         let mut older = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
@@ -102,13 +113,14 @@ async fn bad_runs(visit: &Visit<'_>) -> Result<Vec<Run>, Problem> {
     Ok(runs)
 }
 
-/// The newest of these runs, for the chart. A run with several attempts has one mark, or none if it has recovered.
-async fn marks(visit: &Visit<'_>, recent: &[Run]) -> Vec<Run> {
+/// The newest runs without success, for the chart. A run with several attempts has one mark, or none if it has recovered.
+async fn marks(visit: &Visit<'_>) -> Result<Vec<Run>, Problem> {
+    let recent = bad_runs(visit).await?;
     let last_attempts = recent.iter().filter(|run| !recent.iter().any(|later| later.retry_of == Some(run.id)));
     let mut marks: Vec<Run> = last_attempts.filter(|run| !is_calm(run)).take(MARKS_SHOWN).cloned().collect();
     let retries = history::retries(&visit.context.store, &visit.context.engine, &marks, false).await;
     marks.retain(|run| !attempts::later(run, retries.iter()).any(|later| later.state == RunState::Succeeded));
-    marks
+    Ok(marks)
 }
 
 /// Counts the runs that were due in the last 24 hours and have no record.

@@ -1,11 +1,11 @@
-//! “Needs attention”: the jobs in trouble.
+//! “Needs attention”: the work that is not done.
 
 use maud::{Markup, html};
 
 use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{name, number, prose};
-use chrono_flow_model::{Run, RunId, UnixMs, Verdict};
+use chrono_flow_model::{Occurrence, Run, RunId, UnixMs, Verdict};
 
 const LINE_CHARS_SHOWN: usize = 200;
 
@@ -23,6 +23,7 @@ pub struct Concern {
     /// The run with the cause, if the history has it, and the reader may see it.
     pub culprit: Option<RunId>,
     pub last_line: Option<String>,
+    pub may_repair: bool,
 }
 
 pub fn row(run: &Run, concern: &Concern, clock: &Clock) -> Markup {
@@ -30,14 +31,11 @@ pub fn row(run: &Run, concern: &Concern, clock: &Clock) -> Markup {
         tr {
             td { (result(concern.verdict.unwrap_or_else(|| Verdict::of_run(run)))) }
             td.say {
-                (name(run.job_id, &run.job_name))
+                (name(run.job_id, &run.job_name)) " " (due(run.scheduled_at, clock))
                 p {
-                    (prose(&concern.text)) @if concern.is_retried { " A repair has begun." } " "
-                    span.muted {
-                        "Due " (clock.with_day(run.scheduled_at)) " (" (clock.distance(run.scheduled_at)) ")."
-                        @if let Some(since) = concern.since.filter(|_| concern.count > 1) {
-                            " " (number(concern.count as i64)) " times are not done, since " (clock.when(since)) "."
-                        }
+                    (prose(&concern.text)) @if concern.is_retried { " A repair has begun." }
+                    @if let Some(since) = concern.since.filter(|_| concern.count > 1) {
+                        " " a href={ "/ui/jobs/" (run.job_id) } { (number(concern.count as i64)) " times are not done, since " (clock.when(since)) } "."
                     }
                 }
                 @if let Some(line) = &concern.last_line {
@@ -47,7 +45,27 @@ pub fn row(run: &Run, concern: &Concern, clock: &Clock) -> Markup {
             }
             td.end {
                 @if let Some(id) = concern.culprit { a href={ "/ui/runs/" (id) } { @if concern.last_line.is_some() { "Show the output" } @else { "Show the run" } } }
+                @if let Some(id) = concern.culprit.filter(|_| concern.may_repair && !concern.is_retried) { (repair(id, &run.job_name)) }
             }
         }
     }
+}
+
+pub fn earlier_row(work: &Occurrence, clock: &Clock) -> Markup {
+    let culprit = work.step.as_ref().and_then(|step| step.run_id).unwrap_or(work.run_id);
+    html! {
+        tr data-key=(work.run_id) {
+            td { (result(work.verdict())) }
+            td.say { (name(work.job_id, &work.job_name)) " " (due(work.due_at, clock)) p { (prose(&work.text)) } }
+            td.end { a href={ "/ui/runs/" (culprit) } { "Show the run" } (repair(culprit, &work.job_name)) }
+        }
+    }
+}
+
+fn due(at: UnixMs, clock: &Clock) -> Markup {
+    html! { span.muted { "Due " (clock.with_day(at)) " (" (clock.distance(at)) ")" } }
+}
+
+fn repair(run: RunId, job: &str) -> Markup {
+    html! { a.button data-needs="operator" href={ "/ui/runs/" (run) "/repair" } { "Repair…" span.hidden { " " (job) } } }
 }

@@ -1,8 +1,11 @@
-//! The overview: problems, running commands, and the next runs.
+//! The overview: the work that is not done, running commands, the next runs, and then the scheduler.
 //!
-//! - `attention`: the jobs that need it.
+//! - `attention`: the jobs that need it. `deadlines`: those of today.
 
 pub mod attention;
+pub mod deadlines;
+
+use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
@@ -14,7 +17,7 @@ use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_api::views::status::ClusterInfo;
 use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::trouble::{SINGLES_MAX, grouped};
-use chrono_flow_model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
+use chrono_flow_model::{Backfill, Deadline, DeadlineState, JobId, Occurrence, Run, WorkerInfo, WorkerState};
 
 use attention::Concern;
 
@@ -26,6 +29,9 @@ pub struct Overview<'a> {
     pub concerns: &'a [Concern],
     /// More jobs than those in `trouble` may need attention.
     pub has_more_trouble: bool,
+    /// Other work that is not done, newest first.
+    pub earlier: &'a [Occurrence],
+    pub deadlines: &'a [Deadline],
     pub running: &'a [Run],
     /// Those that have not ended.
     pub backfills: &'a [Backfill],
@@ -44,11 +50,24 @@ pub struct Overview<'a> {
     pub workers: &'a [WorkerInfo],
 }
 
+impl Overview<'_> {
+    fn jobs_with_work_left(&self) -> usize {
+        let mut jobs = BTreeSet::from_iter(self.trouble.iter().map(|run| run.job_id));
+        jobs.extend(self.earlier.iter().map(|work| work.job_id));
+        jobs.extend(self.deadlines.iter().filter(|it| it.state == DeadlineState::Overdue).map(|it| it.job_id));
+        jobs.len()
+    }
+}
+
 pub fn overview(page: &Overview, clock: &Clock) -> Markup {
     html! {
         main #main {
-            @if page.has_jobs { (balance(page, clock)) } @else { (first_job()) }
-            (health(page, clock))
+            @if page.has_jobs { (headline(page, clock)) } @else { (first_job()) }
+            div data-live="troubles" {
+                // The hold has a banner on every page.
+                @let troubles = grouped(page.cluster.troubles.clone(), SINGLES_MAX);
+                @for trouble in troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
+            }
             @if page.has_jobs {
                 div.columns {
                     section aria-labelledby="attention" {
@@ -56,19 +75,41 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
                         (running(page, clock))
                         (super::backfills::section("Backfills", page.backfills, clock))
                     }
-                    section aria-labelledby="next" data-live="next" {
-                        h2 #next { "Next runs " span { "each job once" } }
-                        ol.next {
-                            @for one in page.next {
-                                li { time { (clock.soon(one.at)) } (name(one.job_id, &one.job_name)) span { (clock.distance(one.at.max(clock.now()))) } }
-                            }
-                        }
-                        @if page.next.is_empty() { p.muted { "No runs are due." } }
-                        @if let Some(peak) = page.plan.and_then(|plan| plan.peaks.first().filter(|peak| peak.at_once > plan.slots)) {
-                            p.muted { "At " (clock.when(peak.at)) ", " (peak.at_once) (plural(peak.at_once, " command is due, but there is no slot. ", " commands are due at once, but there are fewer slots. ")) a href="/ui/plan" { "Show the plan" } }
-                        }
-                    }
+                    div { (deadlines::today(page.deadlines, clock)) (next_runs(page, clock)) }
                 }
+                (balance(page, clock))
+            }
+            (health(page))
+        }
+    }
+}
+
+fn headline(page: &Overview, clock: &Clock) -> Markup {
+    let jobs = page.jobs_with_work_left();
+    html! {
+        div data-live="headline" {
+            h1.headline {
+                @if jobs == 0 { "No job is failing" } @else {
+                    b { (jobs) @if page.has_more_trouble { " or more" } (plural(jobs, " job", " jobs")) } (plural(jobs, " has", " have")) " work that is not done"
+                }
+            }
+            p.muted { "All times are in " (clock.zone_words()) "." }
+        }
+    }
+}
+
+fn next_runs(page: &Overview, clock: &Clock) -> Markup {
+    html! {
+        section aria-labelledby="next" data-live="next" {
+            h2 #next { "Next runs " span { "each job once" } }
+            ol.next {
+                @for one in page.next {
+                    li { time { (clock.soon(one.at)) } (name(one.job_id, &one.job_name)) span { (clock.distance(one.at.max(clock.now()))) } }
+                }
+            }
+            @if page.next.is_empty() { p.muted { "No runs are due." } }
+            @if let Some(peak) = page.plan.and_then(|plan| plan.peaks.first().filter(|peak| peak.at_once > plan.slots)) {
+                p.muted { "At " (clock.when(peak.at)) ", " (peak.at_once) (plural(peak.at_once, " command is due, but there is no slot. ", " commands are due at once, but there are fewer slots. ")) a href="/ui/plan" { "Show the plan" } }
             }
         }
     }
@@ -77,8 +118,8 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
 fn balance(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="balance" {
-            h1.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
-            p.lead { "Scheduled runs of the last 24 hours, without repeats and backfills. All times are in " (clock.zone_words()) "." }
+            h2 { "Scheduled runs of the last 24 hours " span { "without repeats and backfills" } }
+            p.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
             (super::flow::failures(page.failed_flows, "24 hours", clock))
             (density(page.day, page.marks, clock))
         }
@@ -98,14 +139,11 @@ fn first_job() -> Markup {
     }
 }
 
-fn health(page: &Overview, clock: &Clock) -> Markup {
+fn health(page: &Overview) -> Markup {
     let taking = page.workers.iter().filter(|worker| worker.state == WorkerState::Ready).count();
     let (busy, slots) = page.workers.iter().fold((0, 0), |(busy, slots), worker| (busy + worker.running, slots + worker.slots));
     html! {
         div data-live="health" {
-            // The hold has a banner on every page.
-            @let troubles = grouped(page.cluster.troubles.clone(), SINGLES_MAX);
-            @for trouble in troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
             p.health {
                 @match page.cluster.leader {
                     Some(leader) => { (mark("ready", &format!("Controller {leader} is the leader"))) }
@@ -133,10 +171,17 @@ fn trouble(page: &Overview, clock: &Clock) -> Markup {
                     }
                 }
                 @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs that need attention" } } }
-            } @else if page.cluster.troubles.is_empty() && page.unexplained == 0 && page.failed_flows.is_none() {
-                p.muted { "All is well: no job is failing." }
+            } @else if !page.cluster.troubles.is_empty() || page.unexplained > 0 || page.failed_flows.is_some() || page.jobs_with_work_left() > 0 {
+                p.muted { "No job is known to fail, but the other problems on this page need attention." }
             } @else {
-                p.muted { "No job is known to fail, but the problems above need attention." }
+                p.muted { "All is well." }
+            }
+            @if !page.earlier.is_empty() {
+                h2 { "Earlier work that is still not done" }
+                table.rows.attention {
+                    thead.hidden { tr { th { "Result" } th { "Job and what happened" } th { "Run" } } }
+                    tbody { @for work in page.earlier { (attention::earlier_row(work, clock)) } }
+                }
             }
         }
     }

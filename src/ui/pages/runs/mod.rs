@@ -1,10 +1,11 @@
 //! The page of runs: a list, or the result of a search in their output.
 //!
 //! - `filters`: the tabs and the form. `list`: the table. `matches`: the lines that a search has found.
-//! - `attempts`: the attempts that belong together.
+//! - `attempts`: the attempts that belong together. `groups`: the runs that fold into one row.
 
 pub mod attempts;
 mod filters;
+pub mod groups;
 mod list;
 mod matches;
 
@@ -13,6 +14,7 @@ use maud::{Markup, html};
 use crate::output::Findings;
 use crate::time::Clock;
 use crate::widgets::{icon, prose};
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{Backfill, Run, UnixMs};
 
 use list::moment;
@@ -38,6 +40,8 @@ pub struct RunsPage<'a> {
     pub runs: &'a [Run],
     /// Later attempts of the runs on the page. The filters may hide them.
     pub retries: &'a [Run],
+    /// The flows and fan-outs that fold into one row each.
+    pub families: &'a [Family],
     /// If the list stopped early: the instant at which it stopped.
     pub searched_to: Option<UnixMs>,
     /// The result of a search in the output. It takes the place of `runs`.
@@ -106,7 +110,7 @@ fn listed(page: &RunsPage, clock: &Clock) -> Markup {
     html! {
         @if !page.runs.is_empty() {
             @if page.is_still { p.period { "Few runs match, so this list does not refresh itself." } }
-            (list::with_retries(page.runs, page.retries, clock, true))
+            (list::with_retries(page.runs, page.retries, page.families, clock, true))
         }
         @if let Some(at) = page.searched_to {
             div.notice role="status" {
