@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::notify::Mailer;
-use crate::occurrences::{needs, recall};
+use crate::occurrences::{deadlines, needs, recall};
 use chrono_flow_consensus::{Applied, Handle, ProposeError};
 use chrono_flow_ledger::{Lane, Reply};
 use chrono_flow_model::SessionId;
@@ -104,6 +104,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         Box::pin(coverage::run(inner.clone(), shutdown.clone())),
         Box::pin(needs::run(inner.clone(), shutdown.clone())),
         Box::pin(recall::run(inner.clone(), shutdown.clone())),
+        Box::pin(deadlines::run(inner.clone(), shutdown.clone())),
         Box::pin(release::run(inner.clone(), shutdown.clone())),
         Box::pin(retention::run(inner, config, shutdown)),
     ];

@@ -58,6 +58,7 @@ impl Command {
             ) => CALENDARS,
             Command::Occurrence(
                 OccurrenceCommand::Repair { .. }
+                | OccurrenceCommand::CancelFlow { .. }
                 | OccurrenceCommand::Await { .. }
                 | OccurrenceCommand::Recall { .. }
                 | OccurrenceCommand::Remind { .. }
@@ -76,6 +77,7 @@ impl Command {
                 | NotificationUpdate::Failing { .. },
             ) => 3,
             Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => chrono_flow_model::level::STAYS,
+            Command::Tell(NotificationUpdate::Deadlines { .. }) => chrono_flow_model::level::OCCURRENCES,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {

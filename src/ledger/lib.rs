@@ -61,5 +61,5 @@ pub use apply::import::SettingsOrigin;
 pub use apply::occurrences::selection::Selection;
 pub use calendars::Calendars;
 pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
-pub use occurrences::{Awaited, Detail, Healths, Needed, Remark};
+pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, deadline};
 pub use state::SettingsMap;

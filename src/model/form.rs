@@ -9,7 +9,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value};
 
-use super::UnixMs;
+use super::{TimeOfDay, UnixMs};
 
 /// How much of a wrong value an error repeats.
 const FOUND_CHARS_MAX: usize = 60;
@@ -31,6 +31,7 @@ const FORMATS: &[Format] = &[
         text.parse::<jiff::civil::Date>().is_ok_and(|it| it.year() >= 0 && it.to_string() == text)
     }),
     ("date-time", "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z", |text| text.parse::<UnixMs>().is_ok()),
+    ("time-of-day", TimeOfDay::ALLOWED, |text| text.parse::<TimeOfDay>().is_ok()),
     ("absolute-path", "an absolute path", |text| text.starts_with('/')),
     ("http-url", "a URL that starts with http:// or https://, with %20 for a blank", is_http_url),
     ("private-url", "a URL that starts with https://", is_private_url),

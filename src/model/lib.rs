@@ -7,7 +7,8 @@
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
 //! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure. `budget`: limits the work for a reader.
-//! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
+//! - `ids`, `time`, `time_of_day`, `limits`, `text`: the basics.
+//! - `form`: checks JSON against the schema of a type. `input`: reads text from people.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
@@ -32,6 +33,7 @@ pub mod tables;
 pub mod testing;
 pub mod text;
 pub mod time;
+mod time_of_day;
 pub mod trouble;
 pub mod variants;
 pub mod version;
@@ -43,7 +45,7 @@ pub use calendars::date::{Date, Weekday};
 pub use calendars::marks::{Marks, Move, SkipOrder};
 pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
-pub use flows::fields::{Edge, FanOut, Need, On};
+pub use flows::fields::{Edge, FanOut, Need, On, Stage};
 pub use flows::lock::{Lock, LockInfo, LockUser, Per};
 pub use flows::member::{Membership, StepEdge, Values};
 pub use form::Misfit;
@@ -56,6 +58,7 @@ pub use jobs::spec_text::SpecText;
 pub use jobs::warning::{Code, Warning};
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
+pub use occurrences::deadline::{Deadline, DeadlineState};
 pub use occurrences::health::{JobHealth, Times, Undone};
 pub use occurrences::occurrence::{CauseStep, Occurrence};
 pub use occurrences::repair::{RepairRequest, Repaired};
@@ -72,5 +75,6 @@ pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};
 pub use runs::verdict::{Concern, OccurrenceResult, Verdict};
 pub use runs::wait::{Wait, WaitKind};
 pub use time::UnixMs;
+pub use time_of_day::TimeOfDay;
 pub use trouble::Trouble;
 pub use worker::{WorkerInfo, WorkerState, has_labels};

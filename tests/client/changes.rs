@@ -21,7 +21,7 @@ fn common() -> Value {
         "ignore_warnings": ["no_coming_run"],
         "notify": {
             "to": ["one"], "on": ["failure"], "after_failures": 9, "late_after_s": 9, "long_running_after_s": 9, "overdue_after_s": 9,
-            "remind_after_s": 900
+            "remind_after_s": 900, "finish_by": "19:00"
         }
     }"#;
     serde_json::from_str(text).unwrap()
@@ -42,6 +42,8 @@ fn flag(path: &str, schema: &Value) -> String {
         "ends_at" => "2045-01-01T00:00:00Z",
         "memory_max_bytes" => "200MB",
         "cpu_max" | "business_days" | "success_exit_codes" => "2",
+        "notify.finish_by" => "20:00:30",
+        "idle_exit_codes" => "75",
         "notify.on" => "late",
         "notify.remind_after_s" | "http.expect_status" => "599",
         "ignore_warnings" => "edges_exclude",
@@ -77,8 +79,8 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
         true => form::properties(schema).map(|(inner, schema)| (format!("{name}.{inner}"), schema)).collect(),
         false => vec![(name.to_owned(), schema)],
     });
-    // These replace another field, as docs/api.md says.
-    let mut left: Vec<_> = leaves.filter(|(path, _)| !["name", "at", "after", "exec", "fan_out.each_worker"].contains(&&**path)).collect();
+    // These replace or exclude another field, as docs/api.md says.
+    let mut left: Vec<_> = leaves.filter(|(path, _)| !["name", "at", "after", "exec", "fan_out.each_worker", "same_worker"].contains(&&**path)).collect();
     for action in [json!({"name": "a/c", "command": "x", "shell": "sh", "stdin": "i"}), json!({"name": "a/h", "http": request})] {
         let mut job = common();
         job.as_object_mut().unwrap().extend(action.as_object().unwrap().clone());

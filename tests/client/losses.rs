@@ -33,8 +33,34 @@ fn needs_by_due_time_and_reminders_survive_an_export() {
     has(&apply(&shell, &export), &["needs: import by due time"]);
 
     let older = Teams::with(&[("CHRONO_FLOW_LEVEL_MAX", "6")]);
-    for documents in [&export, "{folder: a, notify: {remind_after_s: 60}}"] {
+    for documents in [
+        &export,
+        "{folder: a, notify: {remind_after_s: 60}}",
+        "{folder: a, notify: {finish_by: 06:00}}",
+        "{name: a, command: x, notify: {finish_by: 06:00}}",
+    ] {
         has(&older.admin().shell.run_with_input(&words("apply --dry-run -f -"), documents).err, &["level 7"]);
+    }
+}
+
+#[test]
+fn only_a_client_that_knows_the_deadline_removes_it() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let deadline = |path| admin.get(path).expect(200)["notify"].get("finish_by").cloned();
+    for (path, name) in [("/folders/a", "folder: a"), ("/notifications", "notifications: all")] {
+        let unquoted = format!("{name}\nnotify:\n  finish_by: 16:30:00");
+        apply(&admin.shell, &unquoted);
+        admin.send("PUT", path, json!({"notify": {"remind_after_s": null}})).expect(200);
+        for wrong in [json!("24:00"), json!("6:00"), json!("06:00:60"), json!("06:00Z"), json!("+6:00"), json!(""), json!(600)] {
+            has(&admin.send("PUT", path, json!({"notify": {"finish_by": wrong}})).text, &["notify.finish_by", "HH:MM or HH:MM:SS"]);
+        }
+        assert_eq!(deadline(path), Some(json!("16:30")));
+        for same in [unquoted, admin.shell.ok(&["export"])] {
+            has(&apply(&admin.shell, &same), &["no changes"]);
+        }
+        has(&apply(&admin.shell, name), &["notify.finish_by: \"16:30\" -> none"]);
+        assert_eq!(deadline(path), None);
     }
 }
 

@@ -8,7 +8,7 @@ use crate::flows::has;
 use crate::teams::Teams;
 
 const OTHERS: &str = "
-- {name: import, schedule: 0 3 * * *, command: x}
+- {name: import, same_worker: true, schedule: 0 3 * * *, command: x}
 - {name: load, after: [import], command: x}
 - {name: monthly, schedule: 0 3 * * *, business_days: [1], command: x}
 ";
@@ -35,6 +35,11 @@ fn cases() -> Value {
         ["needs_old_success", {"command": "x", "needs": [{"job": "load", "within_s": 90_000}]}, {"needs": [{"job": "monthly", "within_s": 90_000}]}],
         ["needs_itself", {"command": "x", "after": ["load"], "needs": [{"job": "import"}]}, {"needs": [{"job": "monthly"}]}],
         ["secret_as_text", {"command": "x", "env": {"A": "{secret: a}"}}, {"env": {"A": {"secret": "a"}}}],
+        ["deadline_unused", {"command": "x", "notify": {"finish_by": "06:00"}}, {"schedule": "@hourly"}],
+        ["deadline_unused", {"command": "x", "after": ["load"], "notify": {"finish_by": "06:00", "on": ["failure"]}}, {"notify": {"on": ["overdue"]}}],
+        ["deadline_too_early", {"command": "x", "after": ["load"], "notify": {"finish_by": "03:00"}}, {"notify": {"finish_by": "03:10"}}],
+        ["deadline_too_early", {"command": "x", "schedule": "@daily", "jitter_s": 900, "notify": {"finish_by": "00:10"}}, {"jitter_s": 60}],
+        ["not_on_same_worker", {"command": "x", "after": ["load"], "worker_selector": {"gpu": "yes"}}, {"worker_selector": {"gpu": null}}],
         ["edges_exclude", {"command": "x", "after": [failure("import"), failure("load")]}, {"after": ["import", failure("load")]}],
     ])
 }

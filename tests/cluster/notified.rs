@@ -73,3 +73,23 @@ fn a_target_is_told_that_the_database_is_away_and_that_it_is_back() {
     cluster.postgres.start_again();
     wait_told("cluster.recovery");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_deadline_is_told_once_without_the_database_and_the_old_leader() {
+    let mut cluster = Cluster::start_with(Options { workers: 1, controller_flags: &["--private-targets"], ..Options::default() });
+    let inbox = Inbox::new(Manner::Answers(200));
+    let target = json!({"kind": "webhook", "url": inbox.url()}).to_string();
+    eventually("there is a target", || (cluster.api().call("PUT", "/targets/ops", &[], Some(&target)).status < 300).then_some(()));
+    cluster.postgres.stop();
+    let time = (jiff::Timestamp::now() + jiff::SignedDuration::from_secs(8)).strftime("%T").to_string();
+    let notify = json!({"to": ["ops"], "on": ["overdue"], "finish_by": time});
+    cluster.api().put(json!({"name": "poll", "schedule": "* * * * * *", "command": "exit 3", "idle_exit_codes": [3], "notify": notify}));
+    let leader = cluster.wait_leader();
+    cluster.controller(leader).kill();
+    eventually("it is told", || inbox.taken().pop());
+    assert_eq!(cluster.api().get("/deadlines").expect(200)[0]["state"], "overdue");
+    eventually("nothing waits any more", || (cluster.api().get("/targets/ops").expect(200)["waiting"] == 0).then_some(()));
+    assert_eq!(ids(&inbox.letters())["poll"].len(), 1);
+    cluster.postgres.start_again();
+}

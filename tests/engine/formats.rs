@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Progress};
 use chrono_flow_ledger::{
     Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive, Gap,
     Group, Import, Imported, Lane, Ledger, LostWork, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply,
@@ -305,6 +306,8 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         let flow = RunId::at(at - ago, 7);
         let steps = Group::new(at - ago, ledger.new_steps(job, true));
         let past = PastFlow {
+            worker: Some(chrono_flow_model::WorkerId("w".into())),
+            had_work: [JobId(1)].into(),
             steps,
             parts: BTreeMap::new(),
             parameters: [(0, values.clone())].into(),
@@ -326,11 +329,12 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
     let lost = LostWork { run: ledger.run(run).unwrap(), verdict, is_manual: false, is_partial: true, is_overtaken: false };
     let fires = Skip { job, from: at - 1, to: at, count: 2, reason: Reason::Unknown };
     let commands = [
-        repair(1, RepairAction::MarkDone { job, note: "n".into(), values: values.clone() }),
-        repair(2, RepairAction::RepeatFrom(job)),
-        repair(3, RepairAction::RepeatOnly(job)),
+        repair(1, RepairAction::MarkDone { jobs: vec![job], note: "n".into(), values: values.clone() }),
+        repair(2, RepairAction::RepeatFrom(vec![job])),
+        repair(3, RepairAction::RepeatOnly(vec![job])),
         repair(4, RepairAction::Resume { from: Some(job) }),
         OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { asked_for: at, due: Some(at), verdict: Some(verdict) })]),
+        OccurrenceCommand::CancelFlow { at, request: Request { id: uuid::Uuid::from_u128(76), is_named: true }, flow: RunId::at(at - 2, 7) },
         OccurrenceCommand::NewestDone(vec![(job, Some(at))]),
         OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
         OccurrenceCommand::Remind { at, jobs: vec![job] },
@@ -347,5 +351,19 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
     ];
     let trouble = ClusterTrouble { code: "c s".into(), since: at, sentence: "s".into(), advice: "a".into() };
     let alarms = Command::Tell(Tell::ClusterAlarms { at, troubles: vec![trouble], given_up: vec!["c".into()] });
-    [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).chain([alarms]).collect()
+    let request = Request { id: uuid::Uuid::from_u128(77), is_named: false };
+    let rule = Command::Put {
+        request,
+        kind: ANNOUNCEMENTS.name.into(),
+        key: "".into(),
+        value: Some(r#"{"notify":{"finish_by":"06:00"}}"#.into()),
+    };
+    let work = DueWork { times: Times::one(DAY), run: Some(run), verdict: Verdict::DONE, progress: Progress::Done(at) };
+    let updates = [
+        DeadlineUpdate::Begin(Day { since: DAY, deadline: at }),
+        DeadlineUpdate::Recall { since: DAY, results: vec![work], ends: vec![DAY] },
+        DeadlineUpdate::Judge { next: Day { since: at, deadline: at + 1 }, undecided: Some(DAY) },
+    ];
+    let deadlines = Command::Tell(Tell::Deadlines { at, jobs: updates.map(|update| (job, ledger.applied(), update)).into() });
+    [Command::Raise { level: 7 }].into_iter().chain(commands.map(Command::Occurrence)).chain([alarms, rule, deadlines]).collect()
 }

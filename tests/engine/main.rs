@@ -3,6 +3,7 @@
 
 mod calendars;
 mod changes;
+mod deadlines;
 mod driver;
 mod formats;
 mod health;

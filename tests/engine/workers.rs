@@ -346,8 +346,12 @@ impl World {
         let is_over = |held: &&Held| held.started_at.is_some_and(|at| at + self.lasts_ms(held) <= self.now);
         let ended: Vec<RunId> = self.workers[name].held.values().filter(is_over).map(|held| held.run.id).collect();
         for id in &ended {
-            let succeeds = self.habits[&self.workers[name].held[id].job.id].succeeds;
-            self.end(name, *id, if succeeds { RunState::Succeeded } else { RunState::Failed }, None);
+            let job = &self.workers[name].held[id].job;
+            match self.habits[&job.id].succeeds {
+                true => self.end(name, *id, RunState::Succeeded, None),
+                false if job.spec.idle_exit_codes.is_empty() => self.end(name, *id, RunState::Failed, None),
+                false => self.end(name, *id, RunState::Succeeded, Some(Reason::Idle)),
+            };
         }
         !ended.is_empty()
     }

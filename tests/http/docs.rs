@@ -132,6 +132,7 @@ fn the_tables_of_the_document_are_those_of_the_api() {
         ("given", table_of(&given, false)),
         ("run", table_of(answer("/runs/{run}", "get", "200"), false)),
         ("occurrence", table_of(answer("/runs/{run}/occurrence", "get", "200"), false)),
+        ("deadline", table_of(answer("/jobs/{id}/deadline", "get", "200"), false)),
         ("calendar", table_of(body("/calendars/{name}", "put"), true)),
         ("new backfill", table_of(body("/jobs/{id}/backfills", "post"), true)),
         ("backfill", table_of(answer("/backfills/{backfill}", "get", "200"), false)),

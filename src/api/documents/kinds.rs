@@ -42,7 +42,10 @@ pub const LOCKS: &str = field!(JobSpec, locks);
 pub const DELETED_LINKS: &str = field!(JobSummary, deleted_links);
 /// The path of the reminder in a setting.
 pub const NOTIFY: &str = field!(Folder, notify);
-pub const REMINDER: &str = field!(Notify, remind_after_s);
+const REMINDER: &str = field!(Notify, remind_after_s);
+const DEADLINE: &str = field!(Notify, finish_by);
+/// The fields of `notify` that clients of release 3 don't know.
+pub const NEWER_RULES: [&str; 2] = [REMINDER, DEADLINE];
 
 type Settle = fn(&str, Map<String, Value>, &Value, &World) -> Result<Value, Wrong>;
 
@@ -326,9 +329,10 @@ impl Kind {
     }
 }
 
-/// Whether a `PUT` of a setting leaves its reminder as it is. Clients of release 3 don't know that field, so only null removes it.
-pub fn keeps_reminder(fields: &Map<String, Value>) -> bool {
-    fields.get(NOTIFY).is_none_or(|notify| notify.get(REMINDER).is_none())
+/// The rule after a `PUT` of a setting with these fields. It keeps those of [`NEWER_RULES`] that it does not name. Only null removes one.
+pub fn rule_after_put(fields: &Map<String, Value>, new: Notify, old: &Notify) -> Notify {
+    let source = |name: &str| if fields.get(NOTIFY).is_some_and(|notify| notify.get(name).is_some()) { &new } else { old };
+    Notify { remind_after_s: source(REMINDER).remind_after_s, finish_by: source(DEADLINE).finish_by, ..new }
 }
 
 fn read<T: DeserializeOwned>(fields: Map<String, Value>, schema: &Value) -> Result<T, Wrong> {

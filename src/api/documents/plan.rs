@@ -19,7 +19,7 @@ use chrono_flow_model::{Code, Folder, JobId, JobSpec, Marks, Notify, Revision, U
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
 use super::fields::{cut, size};
-use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NOTIFY, REMINDER, World, Wrong};
+use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, World, Wrong};
 use super::names::{Names, There, lies_in_any_form, linked_jobs};
 
 /// The longest name in a message. Valid names are shorter.
@@ -214,9 +214,9 @@ impl Changes {
         }
         let runs = |whole: &Value, calendars| kind.runs(whole, there, world.now, calendars, &Marks::default());
         let mut fields = short(&whole);
-        // The server keeps a reminder that the request does not name.
-        if kind.is_setting && !there[NOTIFY][REMINDER].is_null() {
-            fields.entry(NOTIFY).or_insert(Value::Null)[REMINDER] = whole[NOTIFY][REMINDER].clone();
+        // The server keeps these unless the request names them.
+        for name in NEWER_RULES.into_iter().filter(|name| kind.is_setting && !there[NOTIFY][name].is_null()) {
+            fields.entry(NOTIFY).or_insert(Value::Null)[name] = whole[NOTIFY][name].clone();
         }
         let steps = if is_unchanged { &mut self.spare } else { &mut self.steps };
         steps.push(Step {

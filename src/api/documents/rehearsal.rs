@@ -113,7 +113,7 @@ impl Rehearsal {
             None if step.kind.key == LOCK => LOCKS_LEVEL,
             None if step.kind.key == CALENDAR => CALENDARS_LEVEL,
             None if step.fields.contains_key("folders") => LIMITS_LEVEL,
-            None if notify(step.fields.get("notify")).remind_after_s.is_some() => chrono_flow_model::level::OCCURRENCES,
+            None if notify(step.fields.get("notify")).field_of_level_7().is_some() => chrono_flow_model::level::OCCURRENCES,
             None => SETTINGS_LEVEL,
         };
         match has >= needs {

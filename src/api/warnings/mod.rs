@@ -2,10 +2,12 @@
 //!
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
+//! - `deadline`: those in `notify.finish_by`.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
 
 mod action;
+mod deadline;
 mod passwords;
 mod script;
 pub mod settings;
@@ -28,7 +30,9 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     all.extend(times::catch_up_defeated(job, now));
     all.extend(ties::old_successes(spec, around, now));
     all.extend(ties::needs_itself(spec, around));
+    all.extend(ties::not_on_same_worker(spec, around));
     all.extend(ties::excluding_edges(spec, around));
+    all.extend(deadline::warning(job, around, now));
     all.retain(|warning| !warning.is_among(&spec.ignore_warnings));
     all
 }

@@ -36,11 +36,12 @@ pub fn old_successes(spec: &JobSpec, around: &dyn Around, now: UnixMs) -> Vec<Wa
 /// Without `within_s`, a run waits for the whole flow of its own due time. That must not include this run, or wait for it.
 pub fn needs_itself(spec: &JobSpec, around: &dyn Around) -> Option<Warning> {
     let by_due_time = |spec: &JobSpec| Vec::from_iter(spec.needs.iter().filter(|need| need.is_by_due_time()).map(|need| need.job.clone()));
+    let stage = |spec: &JobSpec| spec.after.first().map(|edge| edge.on.stage());
     let text = by_due_time(spec).iter().find_map(|name| {
         let own = spec.after.first().map_or_else(|| Some(spec.clone()), |edge| root(&edge.job, around).map(|root| root.spec))?;
         let (needed, its_root) = (around.job(name)?.spec, root(name, around)?.spec);
         // A step's occurrence is its own work, so another step of its flow can wait for it.
-        let is_in_flow = its_root.name == own.name && (needed.name == own.name || spec.after.is_empty());
+        let is_in_flow = its_root.name == own.name && (needed.name == own.name || spec.after.is_empty() || stage(&needed) > stage(spec));
         let is_as_due = own.schedule.is_some() && (&its_root.schedule, &its_root.time_zone) == (&own.schedule, &own.time_zone);
         let is_mutual = is_as_due && by_due_time(&needed).contains(&spec.name);
         (is_in_flow || is_mutual)
@@ -49,7 +50,16 @@ pub fn needs_itself(spec: &JobSpec, around: &dyn Around) -> Option<Warning> {
     Some(Code::NeedsItself.warn(text, "Remove this entry of `needs`. Within a flow, use `after`.").at("needs"))
 }
 
-fn root(name: &str, around: &dyn Around) -> Option<Job> {
+/// The root chooses the worker, and knows nothing of the labels that its steps ask for.
+pub fn not_on_same_worker(spec: &JobSpec, around: &dyn Around) -> Option<Warning> {
+    let edge = spec.after.first().filter(|_| !spec.worker_selector.is_empty() && !spec.fan_out.is_some_and(|it| it.each_worker))?;
+    let root = root(&edge.job, around).filter(|root| root.spec.same_worker)?.spec;
+    let (name, value) = spec.worker_selector.iter().find(|(name, value)| root.worker_selector.get(*name) != Some(value))?;
+    let text = format!("This step runs on the worker of `{}`, and is skipped if that lacks the label {name}={value}.", root.name);
+    Some(Code::NotOnSameWorker.warn(text, "Add the label to `worker_selector` of the root.").at("worker_selector"))
+}
+
+pub fn root(name: &str, around: &dyn Around) -> Option<Job> {
     std::iter::successors(around.job(name), |job| around.job(&job.spec.after.first()?.job)).take(ANCESTORS_MAX).last()
 }
 
@@ -65,7 +75,7 @@ fn period_s(name: &str, around: &dyn Around, now: UnixMs) -> Option<i64> {
 
 /// A parent that has succeeded or failed has run, so all its own edges have held. Together, they must not ask for both ends of one job.
 pub fn excluding_edges(spec: &JobSpec, around: &dyn Around) -> Option<Warning> {
-    let is_binding = |edge: &&Edge| edge.on != On::Done;
+    let is_binding = |edge: &&Edge| matches!(edge.on, On::Success | On::Failure);
     // Each with the edge of this job that leads to it.
     let mut next: VecDeque<(Edge, &Edge)> = spec.after.iter().filter(is_binding).map(|edge| (edge.clone(), edge)).collect();
     // With one edge, the mistake would be that of an earlier step.
@@ -89,7 +99,7 @@ fn never_runs(job: &str, one: &Edge, other: &Edge) -> Warning {
     Code::EdgesExclude
         .warn(
             format!("This step can never run. It waits for both {one} and {other}, so `{job}` would have to succeed and to fail."),
-            "All edges must hold. Write one step for each failure.",
+            "All edges must hold. To run after any failure, name only the root, with `on: flow_failure`.",
         )
         .at("after")
 }

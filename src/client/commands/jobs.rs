@@ -19,7 +19,7 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
-use chrono_flow_model::{Edge, JobSpec, Need, OccurrenceResult, On, RunState, form};
+use chrono_flow_model::{Cause, Deadline, Edge, JobSpec, Need, OccurrenceResult, On, RunState, form};
 
 use super::calendars::{backfills, skips};
 use super::find_job::Found;
@@ -185,6 +185,7 @@ fn last_result(job: &JobSummary) -> String {
     let Some(last) = &job.last_occurrence else { return or_empty(job.last_run.as_ref().map(|run| &run.state)) };
     let has_succeeded = last.result == OccurrenceResult::Done && last.cause.is_none();
     match &job.last_run {
+        _ if last.cause.as_ref().is_some_and(|cause| *cause == Cause::Idle) => Cause::Idle.name().to_owned(),
         _ if has_succeeded => RunState::Succeeded.name().to_owned(),
         Some(run) if run.id == last.run_id && run.state != RunState::Succeeded => run.state.to_string(),
         _ => last.result.to_string(),
@@ -240,8 +241,15 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
             last => last?.map(|last| format!("{}\nrun {}", occurrence_line(screen, &last), last.run_id)),
         };
         let more = [("last_occurrence", or_empty(last)), ("exceptions", exceptions.join("\n")), ("clock changes", changes.join("\n"))];
-        screen.details(&details.chain(more).collect::<Vec<_>>())
+        screen.details(&details.chain(deadline(api, found).map(|text| ("deadline", text))).chain(more).collect::<Vec<_>>())
     })
+}
+
+/// None also for an older server, which lacks the route.
+fn deadline(api: &Api, found: &Found) -> Option<String> {
+    let deadline: Value = api.get(format!("{}/deadline", found.path())).ok()?.read().ok()?;
+    let [state, words, usual_end] = fields!(Deadline, state, text, usual_end).map(|name| deadline[name].as_str());
+    Some(format!("{}: {}{}", state?, words?, or_empty(usual_end.map(|end| format!("\nIt is usually done at {end}.")))))
 }
 
 /// An object without the fields that are null.

@@ -57,6 +57,7 @@ impl EngineState {
     fn choose(&self, ledger: &Ledger, troubled: Vec<JobId>, jobs_max: usize) -> Vec<JobId> {
         let mut first = self.late(ledger, self.clock.wall());
         first.extend(troubled);
+        first.extend(ledger.watches().filter(|(_, watch)| watch.is_overdue()).map(|(job, _)| job));
         let others = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().id).filter(|id| !first.contains(id));
         first.iter().copied().chain(others).take(jobs_max).collect()
     }
@@ -120,9 +121,10 @@ impl EngineState {
             let is_missed = missed.is_some() && !ledger.open_runs_of(*id).any(|run| has_started(&run));
             // This fire is overdue and has no decision, so deciding has stopped.
             let undecided = search::next_run(ledger, &job, ledger.decided_up_to(*id)).filter(|due| now.since(*due) > BEHIND_MS);
+            let misses_deadline = ledger.watch(*id).is_some_and(|watch| watch.is_overdue());
             Some(JobMeasures {
                 id: *id,
-                is_overdue: job.spec.is_enabled && (is_missed || late.contains(id) || undecided.is_some()),
+                is_overdue: misses_deadline || job.spec.is_enabled && (is_missed || late.contains(id) || undecided.is_some()),
                 failures: troubles.get(id).map_or(0, |health| health.failures()),
                 last_success_at: self.job_health.last_success(*id),
                 next_run_at: search::next_run(ledger, &job, now),

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use chrono_flow_engine::query::occurrences::deadlines;
 use chrono_flow_ledger::{Detail, Ledger, Remark};
 use chrono_flow_model::schedule::{Due, LocalClock};
 use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, UnixMs};
@@ -23,9 +24,11 @@ pub struct Work {
     pub description: Option<String>,
     /// In a recovery, and in the report of a backfill: the times that are not done.
     pub not_done: Vec<Times>,
+    /// The deadline of `finish_by` that the message is about.
+    pub deadline: Option<UnixMs>,
     #[serde(skip)]
     pub(super) remark: Option<Remark>,
-    /// The day and the parameters, as sentences. Each begins with a blank.
+    /// The day and the parameters, as sentences. Each begins with a blank. For a deadline, the whole text.
     #[serde(skip)]
     facts: String,
     #[serde(skip)]
@@ -61,6 +64,7 @@ impl Work {
             facts += &format!(" Parameters: {}.", parameters.join(", "));
         }
         facts += &remark_in_words(detail.remark.as_ref(), &not_done, clock);
+        let judged = if let Some(Remark::Deadline(judged)) = &detail.remark { Some(judged) } else { None };
         Work {
             job_name: run.job_name.clone(),
             due_at: due.at,
@@ -70,8 +74,9 @@ impl Work {
             cause: detail.verdict.cause,
             description: ledger.job(run.job_id).and_then(|job| job.spec.description).map(String::from),
             not_done,
+            deadline: judged.map(|judged| judged.day.deadline),
             remark: detail.remark.clone(),
-            facts,
+            facts: judged.map_or(facts, |judged| deadlines::in_words(judged, clock)),
             reminder: reminder(detail, clock).unwrap_or_default(),
         }
     }
@@ -81,12 +86,13 @@ impl Work {
         match self.remark.as_ref()? {
             Remark::CutOff => Some("A job before it in another folder was paused or deleted. It gets no runs while that lasts."),
             Remark::Inherited => Some("This began before an upgrade or a restore, and the job has not recovered."),
-            Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } => None,
+            Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } | Remark::Deadline(_) => None,
         }
     }
 
     /// Completes the text about the run.
     pub(super) fn text(&self, of_run: String) -> String {
+        let of_run = if self.deadline.is_some() { String::new() } else { of_run };
         self.without_run().map_or(of_run + &self.facts, str::to_owned) + &self.reminder
     }
 
@@ -102,7 +108,7 @@ impl Work {
 
 fn reminder(detail: &Detail, clock: LocalClock) -> Option<String> {
     let since = clock.date_and_time(detail.alarm_since?);
-    let is_open = detail.verdict.result == OccurrenceResult::Open;
+    let is_open = detail.verdict.result == OccurrenceResult::Open && !matches!(detail.remark, Some(Remark::Deadline(_)));
     let doubt = if is_open { " That run may have ended since. The alarm ends when work is done in time." } else { "" };
     Some(format!(" This is a reminder. The alarm has been open since {since}.{doubt}"))
 }
@@ -120,7 +126,7 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
             let more = if *count > times.len() as u64 { ", and more" } else { "" };
             format!(" The backfill has ended. Not done: {named}{more}.")
         }
-        Some(Remark::Left(_) | Remark::CutOff | Remark::Inherited) | None => String::new(),
+        Some(Remark::Left(_) | Remark::CutOff | Remark::Inherited | Remark::Deadline(_)) | None => String::new(),
     }
 }
 

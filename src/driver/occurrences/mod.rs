@@ -3,7 +3,9 @@
 //! - `reader` collects all runs of an occurrence. `list` makes pages of them.
 //! - The leader gives the ledger what only the history knows: `needs` the occurrences that runs wait for, `recall` earlier troubles,
 //!   `lost` the work that was open in a lost ledger, and `gaps` the fires of which that has left no record.
+//! - `deadlines` watches the clock for `notify.finish_by`.
 
+pub mod deadlines;
 pub mod gaps;
 pub mod list;
 mod lost;

@@ -8,8 +8,9 @@ use uuid::Uuid;
 
 use crate::notify::{self, Delivered, Progress, Setback};
 use crate::state::shared::{EngineHandle, EngineState, Unreached};
-use chrono_flow_engine::api::{EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
+use chrono_flow_engine::api::{DeadlineQuery, EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
 use chrono_flow_engine::query::namers::NamerIndex;
+use chrono_flow_engine::query::occurrences::deadlines;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_engine::query::target_health;
 use chrono_flow_ledger::{Command, Ledger, Request};
@@ -18,7 +19,7 @@ use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{Condition, Health};
 use chrono_flow_model::notifications::target;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, HEALTH, TARGET};
-use chrono_flow_model::{Notify, Target, TargetKind, limits};
+use chrono_flow_model::{Deadline, JobId, Notify, Target, TargetKind, limits};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between checks for names that reach no target. If a check takes long, the pause is this many times longer, up to a limit.
@@ -36,6 +37,18 @@ const TEST_MAX: Duration = Duration::from_secs(35);
 impl NotificationsApi for EngineHandle {
     fn notifications(&self) -> Notifications {
         self.inner.notifications()
+    }
+
+    async fn deadlines(&self, query: DeadlineQuery) -> Vec<Deadline> {
+        if self.inner.shared.current().watches().next().is_none() {
+            return Vec::new();
+        }
+        let now = self.inner.clock.wall();
+        self.inner.look_aside(self.inner.shared.ledger(), move |ledger| deadlines::list(ledger, &query, now)).await
+    }
+
+    fn deadline(&self, job: JobId) -> Option<Deadline> {
+        deadlines::of_job(&self.inner.shared.current(), job, self.inner.clock.wall())
     }
 
     async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
@@ -117,7 +130,7 @@ impl EngineState {
     }
 
     pub(super) async fn check_level_of_rule(&self, notify: &Notify) -> Result<(), EngineError> {
-        if notify.remind_after_s.is_some() { self.need_level("remind_after_s", OCCURRENCES).await } else { Ok(()) }
+        if let Some(field) = notify.field_of_level_7() { self.need_level(field, OCCURRENCES).await } else { Ok(()) }
     }
 
     async fn set_target(&self, name: &str, target: &Target, requester: Requester) -> Result<(), EngineError> {

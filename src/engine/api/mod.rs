@@ -38,6 +38,7 @@ pub use requester::Requester;
 pub use rights::AuditEnd;
 pub use runs::{LiveOutput, Triggered};
 
+pub use crate::query::occurrences::deadlines::DeadlineQuery;
 pub use crate::query::occurrences::repair::RepairPlan;
 pub use crate::query::sorted::{SortedJobs, Sorting};
 pub use crate::query::spellings::Spellings;

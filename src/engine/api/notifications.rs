@@ -2,7 +2,8 @@
 
 use async_trait::async_trait;
 
-use chrono_flow_model::{Announcements, DeliveryState, Target};
+use crate::query::occurrences::deadlines::DeadlineQuery;
+use chrono_flow_model::{Announcements, Deadline, DeliveryState, JobId, Target};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -14,6 +15,13 @@ pub trait NotificationsApi: Send + Sync + 'static {
     async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError>;
     /// Sends a test message to a target. The error says why the target did not accept it.
     async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError>;
+    /// The deadlines of the jobs with `notify.finish_by`, overdue ones first. They need no database.
+    async fn deadlines(&self, _query: DeadlineQuery) -> Vec<Deadline> {
+        Vec::new()
+    }
+    fn deadline(&self, _job: JobId) -> Option<Deadline> {
+        None
+    }
 }
 
 /// All settings of notifications, including their secrets.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::query::occurrences::repair::RepairPlan;
+use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
 use chrono_flow_store::RunCursor;
 
@@ -24,6 +25,18 @@ pub trait OccurrencesApi: Send + Sync + 'static {
     /// The occurrence that stands for each job in a list: its newest that was not excused, or the one that keeps it in trouble.
     async fn last_occurrences(&self, _jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
         Ok(Vec::new())
+    }
+    /// The last `count` occurrences of each of these jobs, the oldest first, without those that a calendar has skipped.
+    async fn recent_occurrences(&self, _jobs: &[JobId], _count: usize) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The occurrences of these jobs for these due times, with those of their roots and steps, and with their runs.
+    async fn families_at(&self, _times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The root and the due time of each flow that the ledger remembers without success, newest first. A repair may have done its work.
+    async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
+        Vec::new()
     }
     /// The health of this job, or of all, if they are in trouble. It needs no database.
     fn jobs_in_trouble(&self, _job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {

@@ -11,7 +11,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::kinds::keeps_reminder;
+use chrono_flow_api::documents::kinds::rule_after_put;
 use chrono_flow_api::documents::settings;
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
@@ -141,12 +141,9 @@ pub fn same_secrets(context: &Context, CompareSecrets { target, secrets }: Compa
 /// `PUT /notifications`
 pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
     let fields = request.object().await?;
-    let keeps_reminder = keeps_reminder(&fields);
-    let mut all: Announcements = json::read(fields, &context.present())?;
-    if keeps_reminder {
-        context.engine.catch_up().await;
-        all.notify.remind_after_s = context.engine.notifications().announcements.notify.remind_after_s;
-    }
+    let mut all: Announcements = json::read(fields.clone(), &context.present())?;
+    context.engine.catch_up().await;
+    all.notify = rule_after_put(&fields, all.notify, &context.engine.notifications().announcements.notify);
     reply::json(StatusCode::OK, &set_announcements(&context, all).await?)
 }
 

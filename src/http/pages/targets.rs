@@ -155,7 +155,8 @@ fn read_target(context: &Context, form: &Form) -> Result<Target, Problem> {
 async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
     let old = context.engine.notifications().announcements;
     let ticked = |name| form.all(name).collect::<Vec<_>>();
-    let mut notify = filled(form, &["after_failures", "late_after_s", "long_running_after_s", "overdue_after_s", "remind_after_s"]);
+    let mut notify =
+        filled(form, &["after_failures", "late_after_s", "long_running_after_s", "overdue_after_s", "remind_after_s", "finish_by"]);
     notify.insert("to".into(), json!(Some(ticked("all_to")).filter(|to| !to.is_empty())));
     notify.insert("on".into(), json!(ticked("on")));
     let mut fields = Map::from_iter([("notify".into(), notify.into()), ("cluster_to".into(), json!(ticked("cluster_to")))]);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::api::calendars::{self, backfills, skips};
 use crate::api::cluster::{self, backup, clock, health, invitations, metrics};
 use crate::api::jobs::revisions::{self, RevisionView};
-use crate::api::jobs::{self, batch, folders, plan, schedules, why};
+use crate::api::jobs::{self, batch, deadlines, folders, plan, schedules, why};
 use crate::api::rights::{access, audit, tokens};
 use crate::api::runs::fates::{self, FatesView};
 use crate::api::runs::{self, output, search};
@@ -30,8 +30,8 @@ use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
-    AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Flow, Folder, FolderInfo, JobFlow,
-    JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
+    AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, Folder, FolderInfo,
+    JobFlow, JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
 };
 
 use super::openapi;
@@ -39,7 +39,7 @@ use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, 
 use Content::{Json, Page};
 
 const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "last_occurrence", "limit", "cursor"];
-const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "limit", "cursor"];
+const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "steps", "limit", "cursor"];
 const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "limit", "cursor"];
 const KEY: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
@@ -232,6 +232,12 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<MarkDone>)
         .answers(&[(202, Json(form::schema_of::<Repaired>))])
         .fails(&[404, 409]),
+    route("GET", "/deadlines", VIEWER, "Lists the deadlines of jobs: overdue ones first, then by time.", by!(deadlines::list))
+        .takes(&["folder", "limit"])
+        .answers(&[(200, Page(form::schema_of::<Deadline>))]),
+    route("GET", "/jobs/{id}/deadline", VIEWER, "Returns the deadline of a job with `notify.finish_by`.", by!(deadlines::read))
+        .answers(&[(200, Json(form::schema_of::<Deadline>))])
+        .fails(&[404]),
     route("GET", "/locks", VIEWER, "Lists locks with their holders and queues.", by!(flows::locks))
         .answers(&[(200, Page(form::schema_of::<LockInfo>))]),
     route("GET", "/locks/{name}", VIEWER, "Returns a lock.", by!(flows::read_lock))

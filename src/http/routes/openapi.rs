@@ -173,6 +173,7 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
             ("Only occurrences with these results. Repeatable.", results, json!(["failed"]))
         }
         "last_occurrence" => ("Adds `last_occurrence` to each job that has one.", json!({"type": "boolean"}), json!(true)),
+        "steps" => ("Adds `steps` to the occurrence of a root: the result and the run of each.", json!({"type": "boolean"}), json!(true)),
         "job_name" => ("Only runs whose job had this name at that time.", json!({"type": "string", "minLength": 1}), json!("backup")),
         "trigger" => ("Only runs with this trigger.", json!({"enum": Trigger::ALL.map(Trigger::name)}), json!("manual")),
         "text" => {

@@ -200,7 +200,8 @@ impl Ledger {
     }
 
     pub(super) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
-        let (id, hash) = (job.head().id, name_hash(job.head().name));
+        let Head { id, name, updated_at, .. } = job.head();
+        let hash = name_hash(name);
         self.configured_bytes += job.bytes() as u64;
         self.jobs_bytes += job.bytes() as u64;
         let parents = Vec::from_iter(self.parents_of(id));
@@ -215,6 +216,7 @@ impl Ledger {
             old_hash.and_then(|old_hash| self.names.remove(&(old_hash, id)));
             self.names.insert((hash, id));
         }
+        self.watch_job(id, updated_at);
         turn.touch(Effect::Job(id));
         turn.touch(Effect::Waiting(id)); // Waiting fires follow the new revision.
     }
@@ -322,7 +324,11 @@ impl Ledger {
             self.put_folder(turn, &key, value.as_deref());
         }
         let incidents = self.incidents_under(&kind, &key);
+        let deadline = self.deadline_in(&kind, &key);
         self.keep(&kind, &key, value.map(Into::into));
+        if deadline != self.deadline_in(&kind, &key) {
+            self.watch_folder(&key);
+        }
         self.resolve_ended(self.watermark, incidents);
         turn.touch(Effect::Unrecorded);
         self.remember(request, RequestResult::Done);

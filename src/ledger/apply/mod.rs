@@ -165,6 +165,8 @@ impl Ledger {
 
     /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
     fn close_run(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+        let failure = self.as_work_gone(run, outcome);
+        let outcome = failure.as_ref().unwrap_or(outcome);
         let mut row = run.to_run(self);
         if outcome.started_at.is_none() && matches!(outcome.state, RunState::Skipped | RunState::Cancelled) {
             row.worker_id = self.bound_to(run.id).cloned();
@@ -183,6 +185,9 @@ impl Ledger {
         }
         if self.work.adopted.contains_key(&run.id) {
             self.work.adopted.remove(&run.id);
+        }
+        if run.trigger == Trigger::Retry {
+            self.work.failed_on.remove(&run.id);
         }
         self.forget_early(run.id);
         self.open.remove(&run.id);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::apply::occurrences::{Alarms, RunAlarms};
+use crate::apply::occurrences::{Alarms, DeadlineOf, RunAlarms};
 use crate::command::{NotificationUpdate, Reply};
 use crate::messages::{ALL, About, Message};
 use crate::packed::PackedJob;
@@ -129,6 +129,7 @@ impl Ledger {
         self.work.health.forget(job);
         self.work.alarms.remove(&job);
         self.work.deadlines.remove(&job);
+        self.work.watches.remove(&job);
     }
 
     pub(super) fn apply_tell(&mut self, tell: NotificationUpdate) -> Reply {
@@ -139,6 +140,9 @@ impl Ledger {
             }
             NotificationUpdate::Cluster { at, troubles } => self.tell_cluster(at, troubles),
             NotificationUpdate::ClusterAlarms { at, troubles, given_up } => self.change_alarms(at, troubles, &given_up),
+            NotificationUpdate::Deadlines { at, jobs } => {
+                jobs.into_iter().for_each(|(job, version, update)| DeadlineOf { ledger: self, job }.update(at, version, update));
+            }
             NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.notifications.seal(number, level)),
             NotificationUpdate::Arrived { messages } => {
                 for message in self.take_messages(&messages) {

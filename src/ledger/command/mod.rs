@@ -16,6 +16,7 @@ use chrono_flow_model::{
     RunId, SessionId, SkipOrder, Trigger, UnixMs, Values, WorkerId,
 };
 
+use super::occurrences::deadline::DeadlineUpdate;
 use super::packed::Definition;
 
 pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
@@ -492,6 +493,11 @@ pub enum NotificationUpdate {
         at: UnixMs,
         troubles: Vec<ClusterTrouble>,
         given_up: Vec<Box<str>>,
+    },
+    /// Level 7. Each job with the version of its deadline.
+    Deadlines {
+        at: UnixMs,
+        jobs: Vec<(JobId, u64, DeadlineUpdate)>,
     },
 }
 

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::{Event, Membership, Run, RunId, Times, UnixMs, Values, Verdict};
 
+use super::deadline::Judged;
+
 /// The problems of a job that were reported, and are not over.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Alarm {
@@ -20,6 +22,8 @@ pub(crate) struct Alarm {
     pub undone: Option<(Event, Report)>,
     /// The newest work that was late, too long or overdue.
     pub slow: Option<(Event, Report)>,
+    /// The newest deadline of `finish_by` that was missed, until work makes up for it.
+    pub deadline: Option<(Event, Report)>,
 }
 
 /// Whether an event is about time, and not about a result.
@@ -29,10 +33,14 @@ pub(crate) fn is_slow(event: Event) -> bool {
 
 impl Alarm {
     pub fn new(at: UnixMs) -> Alarm {
-        Alarm { heard: BTreeSet::new(), since: at, told_at: at, due: at, undone: None, slow: None }
+        Alarm { heard: BTreeSet::new(), since: at, told_at: at, due: at, undone: None, slow: None, deadline: None }
     }
 
     pub fn add(&mut self, event: Event, report: &Report) {
+        if matches!(report.detail.remark, Some(Remark::Deadline(_))) {
+            self.deadline = Some((event, report.clone()));
+            return;
+        }
         self.due = report.run.scheduled_at;
         let newest = if is_slow(event) { &mut self.slow } else { &mut self.undone };
         // A partial run can be repaired while the alarm stays.
@@ -85,6 +93,8 @@ pub enum Remark {
     Backfill { count: u64, times: Vec<UnixMs> },
     /// The step gets no more runs, because a job of another folder was paused or deleted.
     CutOff,
+    /// The message is about this deadline of `finish_by`.
+    Deadline(Box<Judged>),
 }
 
 impl Remark {

@@ -1,10 +1,11 @@
 //! The part of the ledger about occurrences (PROTOCOL K). Formats of level 7. A job whose work gets done has no entry, unless another job
-//! needs it.
+//! needs it, or it has a deadline.
 //!
 //! - `health`: the jobs in trouble. `alarm`: what their targets have heard. `needed`: the results that `needs` asks for.
-//! - `repairs`: the repairs that have just ended.
+//! - `repairs`: the repairs that have just ended. `deadline`: the results that `notify.finish_by` asks for.
 
 mod alarm;
+pub mod deadline;
 mod health;
 mod needed;
 mod repairs;
@@ -16,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::messages::read_map;
-use chrono_flow_model::{JobId, Run, RunId, UnixMs};
+use chrono_flow_model::{JobId, Run, RunId, UnixMs, WorkerId};
 
 pub(crate) use alarm::{Alarm, Report, is_slow};
 pub use alarm::{Detail, Remark};
@@ -31,6 +32,9 @@ pub(crate) struct WorkState {
     /// The row of the attempt before each open retry. It counts if the retry never starts.
     #[serde(deserialize_with = "read_map")]
     pub before_retry: OrdMap<RunId, Arc<Run>>,
+    /// The workers that have failed the attempts before each open retry.
+    #[serde(deserialize_with = "read_map")]
+    pub failed_on: OrdMap<RunId, Vec<WorkerId>>,
     #[serde(deserialize_with = "read_map")]
     pub alarms: OrdMap<JobId, Arc<Alarm>>,
     /// Steps that were left out without a message, with the time at which they are overdue.
@@ -51,6 +55,9 @@ pub(crate) struct WorkState {
     /// The open runs that a lost ledger has begun, and their retries (PROTOCOL C7).
     #[serde(deserialize_with = "read_map")]
     pub adopted: OrdMap<RunId, ()>,
+    /// The jobs with `notify.finish_by`.
+    #[serde(deserialize_with = "read_map")]
+    pub watches: OrdMap<JobId, Arc<deadline::Watch>>,
     /// The last invariant that did not hold.
     pub broken: Option<(UnixMs, Box<str>)>,
 }

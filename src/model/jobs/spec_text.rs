@@ -50,9 +50,16 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     let of_overlap = if spec.overlap == Overlap::QueueAll { 3 } else { 1 };
     let of_env = if spec.env.values().any(EnvValue::is_secret) { 3 } else { 1 };
     let of_http = if spec.http.as_ref().is_some_and(|request| !request.secrets.is_empty()) { 4 } else { 1 };
+    let of_edges = if spec.is_final_step() { OCCURRENCES } else { 1 };
     let of_schedule = if spec.schedule.as_deref().is_some_and(has_separators) { 6 } else { 1 };
-    let of_occurrences = if spec.needs.iter().any(Need::is_by_due_time) || spec.notify.remind_after_s.is_some() { OCCURRENCES } else { 1 };
-    fields.keys().map(|name| level_of_field(name)).chain([of_overlap, of_env, of_http, of_schedule, of_occurrences]).max().unwrap_or(1)
+    let of_occurrences =
+        if spec.needs.iter().any(Need::is_by_due_time) || spec.notify.field_of_level_7().is_some() { OCCURRENCES } else { 1 };
+    fields
+        .keys()
+        .map(|name| level_of_field(name))
+        .chain([of_overlap, of_env, of_http, of_edges, of_schedule, of_occurrences])
+        .max()
+        .unwrap_or(1)
 }
 
 /// Whether `;` or line breaks separate expressions in a schedule. If all its words fit into one expression, a line break is a blank.

@@ -10,11 +10,13 @@ use strum::VariantArray;
 
 use crate::runs::ending;
 use crate::variants::variants;
-use crate::{Reason, Run, RunId, RunState, Trigger, UnixMs, limits};
+use crate::{Reason, Run, RunId, RunState, TimeOfDay, Trigger, UnixMs, limits};
 
 /// A run hangs if this many fires in a row were skipped because of it, and it was due this long ago. Less is an ordinary overlap.
 const HUNG_SKIPS_MIN: u64 = 2;
 const HUNG_MS_MIN: i64 = 300_000;
+/// No run is open for this long: 1,000 years.
+const NEVER_MS: i64 = 365_000 * 86_400_000;
 
 /// An event that can send a notification.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
@@ -30,7 +32,7 @@ pub enum Event {
     Late,
     /// A run takes longer than `long_running_after_s`.
     LongRunning,
-    /// A run has not ended `overdue_after_s` after it was due.
+    /// A run has not ended `overdue_after_s` after it was due, or the work of a day is not done at `finish_by`.
     Overdue,
 }
 
@@ -69,20 +71,31 @@ pub struct Notify {
     /// A run is `long_running` if it takes longer than this, in seconds. null: 3600.
     #[schemars(range(min = 1, max = limits::NOTIFY_AFTER_S_MAX))]
     pub long_running_after_s: Option<u32>,
-    /// A run is `overdue` if it has not ended this many seconds after it was due. null: 3600.
+    /// A run is `overdue` if it has not ended this many seconds after it was due. null: 3600, or never with `finish_by`.
     #[schemars(range(min = 1, max = limits::NOTIFY_AFTER_S_MAX))]
     pub overdue_after_s: Option<u32>,
     /// An alarm that has not ended is sent again after this many seconds. null: never.
     #[schemars(range(min = 1, max = limits::NOTIFY_AFTER_S_MAX))]
     pub remind_after_s: Option<u32>,
+    /// The job is `overdue` if its scheduled work is not done by this time of day, in its zone or that of its root. null: no deadline.
+    pub finish_by: Option<TimeOfDay>,
+}
+
+impl Notify {
+    /// The name of a field that is set, and that controllers below level 7 don't know.
+    #[doc(hidden)]
+    pub fn field_of_level_7(&self) -> Option<&'static str> {
+        self.remind_after_s.map(|_| "remind_after_s").or(self.finish_by.map(|_| "finish_by"))
+    }
 }
 
 impl Serialize for Notify {
-    /// Without a reminder, the JSON is that of release 3, which refuses unknown fields.
+    /// Without a reminder and a deadline, the JSON is that of release 3, which refuses unknown fields.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Notify { to, on, after_failures, late_after_s, long_running_after_s, overdue_after_s, remind_after_s } = self;
+        let Notify { to, on, after_failures, late_after_s, long_running_after_s, overdue_after_s, remind_after_s, finish_by } = self;
         let has_reminder = remind_after_s.is_some() || !serializer.is_human_readable();
-        let mut notify = serializer.serialize_struct("Notify", 6 + usize::from(has_reminder))?;
+        let has_deadline = finish_by.is_some() || !serializer.is_human_readable();
+        let mut notify = serializer.serialize_struct("Notify", 6 + usize::from(has_reminder) + usize::from(has_deadline))?;
         notify.serialize_field("to", to)?;
         notify.serialize_field("on", on)?;
         notify.serialize_field("after_failures", after_failures)?;
@@ -91,6 +104,9 @@ impl Serialize for Notify {
         notify.serialize_field("overdue_after_s", overdue_after_s)?;
         if has_reminder {
             notify.serialize_field("remind_after_s", remind_after_s)?;
+        }
+        if has_deadline {
+            notify.serialize_field("finish_by", finish_by)?;
         }
         notify.end()
     }
@@ -119,10 +135,11 @@ impl Rule {
         let late = first(|layer| layer.late_after_s);
         let long_running = first(|layer| layer.long_running_after_s);
         let overdue = first(|layer| layer.overdue_after_s);
+        let has_deadline = layers.iter().any(|(_, layer)| layer.finish_by.is_some());
         let on = layers.iter().find_map(|(_, layer)| layer.on.clone()).unwrap_or_else(|| {
             let timed = [(Event::Late, late), (Event::LongRunning, long_running), (Event::Overdue, overdue)];
-            let timed = timed.into_iter().filter(|(_, after_s)| after_s.is_some()).map(|(event, _)| event);
-            [Event::Failure, Event::Recovery, Event::Missed].into_iter().chain(timed).collect()
+            let timed = timed.into_iter().filter(|(event, after_s)| after_s.is_some() || has_deadline && *event == Event::Overdue);
+            [Event::Failure, Event::Recovery, Event::Missed].into_iter().chain(timed.map(|(event, _)| event)).collect()
         });
         let ms = |after_s: Option<u32>, default_s: u32| i64::from(after_s.unwrap_or(default_s)) * 1_000;
         (!to.is_empty() && !on.is_empty()).then(|| Rule {
@@ -132,7 +149,7 @@ impl Rule {
             after_failures: first(|layer| layer.after_failures).unwrap_or(1),
             late_after_ms: ms(late, limits::LATE_AFTER_S_DEFAULT),
             long_running_after_ms: ms(long_running, limits::LONG_RUNNING_AFTER_S_DEFAULT),
-            overdue_after_ms: ms(overdue, limits::OVERDUE_AFTER_S_DEFAULT),
+            overdue_after_ms: if has_deadline && overdue.is_none() { NEVER_MS } else { ms(overdue, limits::OVERDUE_AFTER_S_DEFAULT) },
             remind_after_ms: first(|layer| layer.remind_after_s).map(|after_s| i64::from(after_s) * 1_000),
         })
     }

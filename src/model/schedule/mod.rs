@@ -40,7 +40,7 @@ mod zone;
 use std::sync::Arc;
 
 use crate::jobs::spec_text::has_separators;
-use crate::{Date, JobSpec, UnixMs};
+use crate::{Date, JobSpec, TimeOfDay, UnixMs};
 
 pub use calendar::{Agenda, Due, Entry};
 pub use changes::ClockChange;
@@ -95,9 +95,11 @@ impl LocalClock {
 
     /// Date and time without the zone, such as `2026-12-18 02:00`. It has seconds unless they are 0.
     pub fn date_and_time(self, at: UnixMs) -> String {
-        let of_day = self.reading_s(at).rem_euclid(86_400);
-        let seconds = if of_day % 60 == 0 { String::new() } else { format!(":{:02}", of_day % 60) };
-        format!("{} {:02}:{:02}{seconds}", self.date(at), of_day / 3_600, of_day / 60 % 60)
+        format!("{} {}", self.date(at), self.time(at))
+    }
+
+    pub fn time(self, at: UnixMs) -> TimeOfDay {
+        TimeOfDay::after_midnight(self.reading_s(at))
     }
 
     fn reading_s(self, at: UnixMs) -> i64 {

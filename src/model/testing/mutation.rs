@@ -178,6 +178,14 @@ pub enum Mutation {
     BackfillOverlaps,
     /// PROTOCOL J5: `overlap` skips a live fire because of a backfill.
     SkipsForBackfill,
+    /// PROTOCOL I10: a final step waits only for its root.
+    FinalStepTooEarly,
+    /// PROTOCOL I10: a repair keeps a final step that has succeeded.
+    KeepsFinalStep,
+    /// PROTOCOL I11: idle work counts like any other success.
+    IdleIsSuccess,
+    /// PROTOCOL I12: steps go to any worker, although their root has `same_worker`.
+    StepsScatter,
     /// PROTOCOL J6: every end of a scheduled run counts as its last success.
     CoversAnyEnd,
     /// PROTOCOL K1: a flow is done although a step was skipped.
@@ -198,6 +206,10 @@ pub enum Mutation {
     RepairsTwice,
     /// PROTOCOL K5: any occurrence that is done meets a need.
     NeedsAnyDay,
+    /// PROTOCOL K6: a deadline is judged only by the work that has ended.
+    DeadlineIgnoresOpen,
+    /// PROTOCOL K6: judging a deadline does not move it to the next day.
+    DeadlineStays,
 }
 
 /// Whether this bug is turned on.

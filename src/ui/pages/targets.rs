@@ -172,6 +172,7 @@ fn everything(page: &TargetsPage) -> Markup {
                 p { (event(Event::Late, "has not started after")) (time("late_after_s", "Late after", notify.late_after_s, limits::LATE_AFTER_S_DEFAULT)) }
                 p { (event(Event::LongRunning, "runs longer than")) (time("long_running_after_s", "Too long after", notify.long_running_after_s, limits::LONG_RUNNING_AFTER_S_DEFAULT)) }
                 p { (event(Event::Overdue, "is not done this long after it was due:")) (time("overdue_after_s", "Overdue after", notify.overdue_after_s, limits::OVERDUE_AFTER_S_DEFAULT)) }
+                p { "A job is also overdue if it is not done each day by" (limit("finish_by", "Finish by", notify.finish_by.map(|time| time.to_string()), "HH:MM".into())) }
                 p { "While the trouble lasts, remind after" (limit("remind_after_s", "Remind after", notify.remind_after_s.map(duration), "never".into())) }
             }
             (choose("cluster_to", "Targets for the cluster", "For troubles such as a lost worker or an unreachable database.", cluster_to, page))

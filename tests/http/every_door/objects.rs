@@ -26,7 +26,7 @@ impl Objects {
         let selector = if pattern.contains("{backfill}") { json!({"site": "none"}) } else { json!({}) };
         let job = api.create(json!({
             "name": name, "schedule": "0 0 29 2 *", "command": "echo printed in secret-x", "env": {"KEY": "hidden value"},
-            "worker_selector": selector,
+            "worker_selector": selector, "notify": {"finish_by": "06:00"},
         }));
         let mut objects = Objects { name, job: job["id"].as_i64().unwrap(), path: String::new() };
         objects.path = pattern.split('/').map(|part| objects.fill(api, pattern, part)).collect::<Vec<_>>().join("/");

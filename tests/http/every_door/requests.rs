@@ -63,6 +63,7 @@ pub fn is_list(method: &str, pattern: &str) -> bool {
         "/runs",
         "/runs/search",
         "/occurrences",
+        "/deadlines",
         "/next",
         "/folders",
         "/workers",

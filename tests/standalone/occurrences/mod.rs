@@ -1,10 +1,11 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
-//! `site` is their server. The topics are `alarms`, `days`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`, `repairs`,
-//! `restarts` and `unknown`. `promises` has a random history.
+//! `site` is their server. The topics are `alarms`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`,
+//! `repairs`, `restarts`, `steering` and `unknown`. `promises` has a random history.
 
 mod alarms;
 mod days;
+mod deadlines;
 mod fan_outs;
 mod flows;
 mod late;
@@ -15,4 +16,5 @@ mod promises;
 mod repairs;
 mod restarts;
 mod site;
+mod steering;
 mod unknown;

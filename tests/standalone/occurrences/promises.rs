@@ -150,6 +150,9 @@ impl History {
                 job: job.parse().unwrap(),
                 due: parse_ms(due),
                 moved_from: None,
+                worker: None,
+                result: None,
+                is_idle: false,
                 date: Some(date.into()),
                 flow: (!flow.is_empty()).then(|| flow.into()),
                 shard: shard.parse().ok().zip(shards.parse().ok()),
@@ -175,6 +178,7 @@ impl History {
                     event: text(&message["type"]).trim_start_matches("job.").into(),
                     job: run["job_id"].as_i64().unwrap(),
                     due: instant_ms(&run["scheduled_at"]),
+                    deadline: None,
                     is_of_backfill: !run["backfill_id"].is_null(),
                 }));
             }

@@ -26,6 +26,7 @@ name=work/$CHRONO_FLOW_JOB_NAME${CHRONO_FLOW_SHARD:+.$CHRONO_FLOW_SHARD}
 echo "$CHRONO_FLOW_SCHEDULED_AT " >> $name.started
 while test -e $name.hold || test -e $name.hold-$WHO; do sleep 0.05; done
 test -e $name.fail && exit 1
+test -e $name.idle && exit 3
 test -e $name.values && cat $name.values > "$CHRONO_FLOW_VALUES"
 eval "note=\"${NOTE-$WHO}\""
 echo "$CHRONO_FLOW_SCHEDULED_AT $note" >> $name.done
@@ -156,7 +157,7 @@ impl Site {
         self.place.path(&format!("work/{command}.{kind}"))
     }
 
-    /// The switches are `fail`, `hold`, and `hold-ann`, which holds only commands with `WHO=ann`.
+    /// The switches are `fail`, `idle` (exit code 3), `hold`, and `hold-ann`, which holds only commands with `WHO=ann`.
     pub fn set(&self, command: &str, switch: &str) {
         fs::write(self.file(command, switch), "").unwrap();
     }

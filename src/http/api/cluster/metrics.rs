@@ -164,7 +164,8 @@ impl Gauges {
         self.one("chrono_flow_jobs", "Jobs.", measures.jobs as f64)?;
         let help = "Jobs without metrics of their own, because of --metrics-jobs. Failing jobs always come first.";
         self.one("chrono_flow_jobs_without_metrics", help, untold as f64)?;
-        let help = "Whether a scheduled run is late and no later run has started. Only the leader has metrics of jobs.";
+        let help =
+            "Whether a scheduled run is late and no later one has started, or finish_by is missed. Only the leader has metrics of jobs.";
         by_job("chrono_flow_job_overdue", help, &|job| Some(f64::from(job.is_overdue)))?;
         by_job("chrono_flow_job_failures", "Failed runs since the last success.", &|job| Some(job.failures.into()))?;
         by_job("chrono_flow_job_last_success_timestamp_seconds", "When a run of the job last succeeded.", &|job| at(job.last_success_at))?;

@@ -12,7 +12,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::kinds::keeps_reminder;
+use chrono_flow_api::documents::kinds::rule_after_put;
 use chrono_flow_api::views::jobs::{FolderChanged, FolderListed};
 use chrono_flow_engine::api::Requester;
 use chrono_flow_model::jobs::folder::lies_in;
@@ -45,15 +45,12 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
     let fields = request.object().await?;
-    let keeps_reminder = keeps_reminder(&fields);
-    let mut folder = checked(&context, fields)?;
+    let folder = checked(&context, fields.clone())?;
     context.engine.catch_up().await;
     let old = set_on(&context, &path).await?;
-    if keeps_reminder {
-        folder.notify.remind_after_s = old.notify.remind_after_s;
-    }
+    let notify = rule_after_put(&fields, folder.notify, &old.notify);
     let is_by_hand = request.query.boolean("from_file")? != Some(true);
-    let folder = Folder { notify: folder.notify, ..old.with_pause(folder.pause, is_by_hand) };
+    let folder = Folder { notify, ..old.with_pause(folder.pause, is_by_hand) };
     change(&context, path, folder, context.caller.requester(request.key()?)).await
 }
 

@@ -3,10 +3,11 @@
 //! - `crud`: creates, reads, changes and deletes jobs. `revisions`: their versions. `folders`: the settings of folders.
 //! - `batch`: creates several jobs in their order.
 //! - `schedules`: when jobs run next. `plan`: how many run at once. `why`: why one ran, or did not.
-//! - `sorting`: the order of lists.
+//! - `sorting`: the order of lists. `deadlines`: whether the work of a day is done in time.
 
 pub mod batch;
 mod crud;
+pub mod deadlines;
 pub mod folders;
 pub mod plan;
 pub mod revisions;

@@ -13,7 +13,7 @@ use crate::message::request::Request;
 use crate::why::{self, Facts, MINUTE_MS, Present};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::runs::ending;
-use chrono_flow_model::{AuditRecord, BackfillRequest, JobId, JobRecord, Only, Overlap, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Only, Overlap, Reason, Run, RunState, UnixMs};
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
 /// How many runs around an instant are read.
@@ -64,6 +64,13 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     if let Some(gap) = facts.gap() {
         let request = BackfillRequest { from: gap.from, until: gap.until, only: Only::Missing, parallel_max: 1, dry_run: true };
         explanation.backfill = context.engine.would_backfill(id, request).await.then_some(gap);
+    }
+    match context.engine.deadline(id).filter(|deadline| deadline.since <= facts.at) {
+        Some(deadline) if deadline.state == DeadlineState::Overdue => {
+            explanation.answer += &format!(" The job is overdue. {}", deadline.text)
+        }
+        Some(deadline) if facts.at <= deadline.at.max(facts.now) => explanation.evidence.push(deadline.text),
+        _ => {}
     }
     // The record can't show that a success hides a failure, or that a step will never run.
     let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));

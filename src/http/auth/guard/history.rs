@@ -77,6 +77,10 @@ impl StoreGuard {
         Ok(scan.finish())
     }
 
+    pub async fn runs_at(&self, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
+        Ok(self.guard.show_runs(self.guard.store.runs_at(times, known).await?))
+    }
+
     pub async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
         Ok(self.guard.show_runs(self.guard.store.last_runs(jobs).await?))
     }

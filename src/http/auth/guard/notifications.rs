@@ -1,9 +1,9 @@
 //! Restricts notification targets to those that the caller may use. Only admins change them, and see their secrets.
 
-use chrono_flow_engine::api::{EngineError, Notifications, NotificationsChange, Requester};
+use chrono_flow_engine::api::{DeadlineQuery, EngineError, Notifications, NotificationsChange, Requester};
 use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};
-use chrono_flow_model::{DeliveryState, Notify, Role, Target, TargetKind, Trouble};
+use chrono_flow_model::{Deadline, DeliveryState, JobId, Notify, Role, Target, TargetKind, Trouble};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -23,6 +23,14 @@ impl EngineGuard {
             NotificationsChange::Announcements(_) => self.to_change(ANNOUNCEMENTS, "")?,
         };
         engine.change_notifications(change, requester).await
+    }
+
+    pub async fn deadlines(&self, folder: Option<String>, limit: usize) -> Outcome<Vec<Deadline>> {
+        Ok(self.engine.get()?.deadlines(DeadlineQuery { folder, within: self.within(), limit }).await)
+    }
+
+    pub fn deadline(&self, job: JobId) -> Option<Deadline> {
+        self.engine.read(|engine| engine.deadline(job)).filter(|_| self.sees(job))
     }
 
     pub async fn test_target(&self, name: &str, requester: Requester) -> Outcome<()> {

@@ -68,7 +68,7 @@ impl Alarms<'_> {
             Concern::Missed => Event::Missed,
             // A root that gives way tells nothing until it hangs. That is too late for a step that is missed.
             Concern::GaveWay if work.verdict.concern() == Concern::GaveWay || work.origin != Origin::Live => Event::Missed,
-            Concern::GaveWay | Concern::Success | Concern::Nothing => return self.heard_of_parent(work, target),
+            Concern::GaveWay | Concern::Success | Concern::Idle | Concern::Nothing => return self.heard_of_parent(work, target),
         };
         self.0.rule_for(work.root).is_some_and(|rule| rule.on.contains(&event) && rule.to.iter().any(|name| **name == *target))
     }
@@ -131,7 +131,10 @@ impl Alarms<'_> {
         let is_behind = |due: UnixMs| due > work.due() || due < work.due() && self.0.is_open_at(job, due);
         let slow = alarm.as_ref().and_then(|alarm| alarm.slow.as_ref());
         let stays_slow = slow.is_some_and(|(_, slow)| is_behind(slow.run.scheduled_at) || work.is_partial && slow.detail.flow.is_some());
-        let stays = |event: &Event| slow_now.contains(event) || stays_slow && is_slow(*event);
+        let is_overdue = alarm.as_ref().is_some_and(|alarm| alarm.deadline.is_some());
+        let stays = |event: &Event| {
+            slow_now.contains(event) || stays_slow && is_slow(*event) || is_overdue && matches!(event, Event::Overdue | Event::Recovery)
+        };
 
         let told = self.0.notifications.troubles.get(&job).map(|trouble| trouble.told.clone()).unwrap_or_default();
         if !slow_now.is_empty() || told.iter().any(stays) {
@@ -151,7 +154,7 @@ impl Alarms<'_> {
     }
 
     /// Reports a success to Healthchecks, whatever the events of the rule are. A step leaves the checks of its root to that.
-    fn ping(&mut self, work: &Work) {
+    pub(super) fn ping(&mut self, work: &Work) {
         for target in self.0.checks_of(work.job()) {
             let is_of_root = || self.0.rule_for(work.root).is_some_and(|rule| rule.to.contains(&target));
             if work.job() == work.root || !is_of_root() && self.0.may_ping(work.source, &target) {
@@ -199,7 +202,7 @@ impl Alarms<'_> {
         }
     }
 
-    fn forget(&mut self, job: JobId) {
+    pub(super) fn forget(&mut self, job: JobId) {
         if self.0.notifications.troubles.contains_key(&job) {
             self.0.notifications.troubles.remove(&job);
             self.0.work.alarms.remove(&job);

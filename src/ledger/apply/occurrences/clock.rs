@@ -43,7 +43,7 @@ pub(super) fn remind(ledger: &mut Ledger, at: UnixMs, job: JobId) {
     let Some(mut rule) = reminding_rule(ledger, job, at) else { return };
     let Some(alarm) = ledger.work.alarms.get_mut(&job).map(Arc::make_mut) else { return };
     alarm.told_at = at;
-    let problem = alarm.undone.iter().chain(&alarm.slow).find(|(event, _)| rule.on.contains(event));
+    let problem = alarm.undone.iter().chain(&alarm.deadline).chain(&alarm.slow).find(|(event, _)| rule.on.contains(event));
     let Some((event, mut report)) = problem.cloned() else { return };
     // The other targets have heard the cause from another job. But if the rule has only new ones, somebody must hear it.
     if rule.to.iter().any(|target| alarm.heard.contains(&(event, target.clone()))) {

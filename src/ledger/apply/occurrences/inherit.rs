@@ -18,6 +18,7 @@ const LOOKED_AHEAD_MS: i64 = 5_000;
 /// The cluster has reached level 7.
 pub(crate) fn at_rise(ledger: &mut Ledger) {
     ledger.work.health.is_recalling = !ledger.jobs.is_empty();
+    ledger.watch_folder("");
     for (job, trouble) in ledger.notifications.troubles.clone() {
         from_trouble(ledger, job, &trouble);
     }

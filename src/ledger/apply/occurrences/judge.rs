@@ -10,6 +10,7 @@ use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, UnixMs, Verdict};
 
 use super::alarms::Alarms;
+use super::deadlines::DeadlineOf;
 use super::work::{Origin, Work};
 
 /// The report of a backfill names this many times.
@@ -25,9 +26,12 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
         ledger.work.needed.note(job, work.times(), work.run.id, work.verdict);
         turn.touch(Effect::Waiting(job));
     }
+    if ledger.watch(job).is_some() && !work.is_manual && !is_unstarted_backfill {
+        DeadlineOf { ledger, job }.note(work);
+    }
 
     // A flow that is done also ends the trouble of the steps that it did not need.
-    let was_needless = work.verdict == Verdict::NOT_NEEDED && work.blame.is_some_and(|(_, flow)| !flow.has_work_left());
+    let was_needless = work.verdict == Verdict::NOT_NEEDED && work.blame.is_some_and(|(_, flow)| flow.is_success());
     let concern = if was_needless { Concern::Success } else { work.verdict.concern() };
     // Only older work matters to a success, and the search costs as much as all the rest.
     let is_in_order = work.verdict == Verdict::DONE && !ledger.has_open_before(work.due());
@@ -40,6 +44,7 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     }
     match (concern, work.origin) {
         (Concern::Success, _) => succeed(ledger, work),
+        (Concern::Idle, _) => idle(ledger, work),
         (Concern::Failure | Concern::Missed, Origin::Backfill(id)) => keep_for_report(ledger, id, work),
         (_, Origin::Backfill(_)) | (Concern::Nothing, _) => {}
         (Concern::Failure, _) => fail(ledger, work, Event::Failure),
@@ -63,6 +68,18 @@ fn succeed(ledger: &mut Ledger, work: &Work) {
         ledger.work.deadlines.remove(&job);
     }
     if ledger.health().of(job).is_none() {
+        Alarms(ledger).succeed(work, ended.as_deref(), failures);
+    }
+}
+
+/// Idle work ends no alarm that may be about a later step (PROTOCOL I11).
+fn idle(ledger: &mut Ledger, work: &Work) {
+    let job = work.job();
+    let failures = ledger.health().failures(job);
+    let ended = ledger.work.health.change(job, |health| health.idle(work.due(), work.verdict, work.is_partial));
+    let is_slow = [Event::Overdue, Event::LongRunning].into_iter().any(|event| ledger.was_told(job, event));
+    let is_flow_slow = is_slow && ledger.children_of(job).next().is_some();
+    if ledger.health().of(job).is_none() && (ended.is_some() || work.verdict.result.has_run() && !is_flow_slow) {
         Alarms(ledger).succeed(work, ended.as_deref(), failures);
     }
 }
@@ -124,10 +141,12 @@ fn set_deadline(ledger: &mut Ledger, work: &Work) {
         Some(Cause::Paused) => work.verdict.step > 0 || job != work.root && work.run.reason == Some(Reason::Paused),
         _ => false,
     };
-    if !is_left_out || work.origin != Origin::Live || ledger.is_in_trouble(job, None) || ledger.work.deadlines.contains_key(&job) {
+    if !is_left_out || work.origin != Origin::Live || ledger.is_in_trouble(job, None) {
         return;
     }
-    if let Some(rule) = ledger.rule_for(job).filter(|rule| rule.on.contains(&Event::Overdue)) {
+    if let Some(rule) = ledger.rule_for(job).filter(|rule| rule.on.contains(&Event::Overdue))
+        && ledger.work.deadlines.get(&job).is_none_or(|(earlier, _)| work.due() + rule.overdue_after_ms < *earlier)
+    {
         let report = Arc::new(work.report(ledger));
         ledger.work.deadlines.insert(job, (work.due() + rule.overdue_after_ms, report));
     }

@@ -1,18 +1,20 @@
 //! Occurrences (PROTOCOL K). Each end of a run is queued in its turn, and judged after its command. So no way to end a run can forget that.
 //!
 //! - `ends` finds the `work` that has got a result. `judge` gives that to health and `needs`, and `alarms` tells the targets.
-//! - `clock` has the messages that only the time causes.
+//! - `clock` has the messages that only the time causes. `deadlines` judges `finish_by`, for the jobs that `watches` finds.
 //! - `repair` opens a flow for another round, with the steps of a `selection`.
 //! - `inherit` takes over earlier troubles. `below_7` has the rules for messages in clusters of a lower level.
 
 mod alarms;
 mod below_7;
 mod clock;
+mod deadlines;
 mod ends;
 mod inherit;
 mod judge;
 mod repair;
 pub(crate) mod selection;
+mod watches;
 mod work;
 
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use chrono_flow_model::{JobId, Run, RunId, UnixMs};
 
 pub(crate) use alarms::Alarms;
 pub(crate) use below_7::RunAlarms;
+pub(crate) use deadlines::DeadlineOf;
 pub(crate) use ends::Ends;
 pub(crate) use inherit::at_rise;
 pub(crate) use repair::repair;
@@ -65,6 +68,7 @@ impl Ledger {
         match command {
             _ if self.level() < OCCURRENCES => return Reply::Refused,
             OccurrenceCommand::Repair(repair) => return repair::repair(self, turn, *repair),
+            OccurrenceCommand::CancelFlow { at, request, flow } => return self.cancel_flow(turn, at, &request, flow),
             OccurrenceCommand::Await(runs) => runs.into_iter().for_each(|(run, job, awaited)| await_need(self, turn, run, job, awaited)),
             OccurrenceCommand::Recall { jobs, is_last } => inherit::from_history(self, jobs, is_last),
             OccurrenceCommand::Remind { at, jobs } => jobs.into_iter().for_each(|job| clock::remind(self, at, job)),

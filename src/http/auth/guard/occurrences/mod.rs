@@ -5,7 +5,8 @@ mod repairs;
 use std::sync::Arc;
 
 use chrono_flow_engine::api::{EngineError, OccurrencePage, OccurrenceQuery};
-use chrono_flow_model::{JobHealth, JobId, Occurrence, RunId};
+use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::{JobHealth, JobId, Occurrence, RunId, UnixMs};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -31,6 +32,20 @@ impl EngineGuard {
         Ok(self.show_occurrences(self.engine.get()?.last_occurrences(jobs).await?))
     }
 
+    pub async fn recent_occurrences(&self, jobs: &[JobId], count: usize) -> Outcome<Vec<Occurrence>> {
+        Ok(self.show_occurrences(self.engine.get()?.recent_occurrences(jobs, count).await?))
+    }
+
+    /// The caller may not see the root, so the first occurrence of a family need not be its.
+    pub async fn families_at(&self, times: &[(JobId, UnixMs)]) -> Outcome<Vec<Family>> {
+        let show = |family: Family| Family { occurrences: self.show_occurrences(family.occurrences), runs: self.show_runs(family.runs) };
+        Ok(self.engine.get()?.families_at(times).await?.into_iter().map(show).collect())
+    }
+
+    pub async fn unfinished_flows(&self) -> Outcome<Vec<(JobId, UnixMs)>> {
+        Ok(self.engine.get()?.unfinished_flows().await.into_iter().filter(|(root, _)| self.sees(*root)).collect())
+    }
+
     pub fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
         let mut jobs = self.engine.read(|engine| engine.jobs_in_trouble(job));
         jobs.retain(|(job, _)| self.sees(*job));
@@ -40,6 +55,7 @@ impl EngineGuard {
     fn show_occurrences(&self, mut occurrences: Vec<Occurrence>) -> Vec<Occurrence> {
         occurrences.retain(|occurrence| self.sees(occurrence.job_id));
         for occurrence in &mut occurrences {
+            occurrence.steps.retain(|step| self.sees(step.job_id));
             if occurrence.step.as_ref().is_some_and(|step| self.hides(step.job_id)) {
                 occurrence.hide_step();
             }
