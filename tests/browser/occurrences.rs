@@ -189,6 +189,8 @@ fn the_cells_of_a_column_are_one_repair_and_each_refusal_is_shown() {
     let [old, new] = [(); 2].map(|()| (start(&api, &root), ran("failed")).0);
     let ask = |form: &str| post(&api, server.address(), form);
 
+    let question = ask(&format!("do=cells_from&job=1&cell={new}.4"));
+    assert!(question.contains("a parent is not done</dt><dd><bdi>e<"), "{question}");
     let form = format!("do=cells_only&job=1&cell={old}.6&cell={new}.2&cell={new}.4");
     let question = ask(&form);
     assert!(question.contains("Runs</dt><dd><bdi>a</bdi>, <bdi>b</bdi>, <bdi>c</bdi></dd>") && question.contains("Refused"), "{question}");

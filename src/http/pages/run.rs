@@ -13,7 +13,7 @@ use crate::message::request::Request;
 use crate::why::is_worth_resuming;
 use chrono_flow_model::{BackfillRequest, Flow, JobRecord, Occurrence, Only, Overlap, Run, RunId, RunState};
 use chrono_flow_store::RunFilter;
-use chrono_flow_ui::pages::run::{Failure, day};
+use chrono_flow_ui::pages::run::{Excerpt, day};
 use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
 
 use super::visit::Visit;
@@ -82,28 +82,30 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         find,
         flow,
         occurrences,
-        failure: failure(&context, &run, flow.ok().flatten(), occurrences).await,
+        excerpt: excerpt(&context, &run, flow.ok().flatten(), occurrences).await,
     };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{} for {}", run.job_name, day(&page, &visit.clock)), &main)
 }
 
 /// A step that has succeeded shows only its own output. A root stands for its flow.
-async fn failure(context: &Arc<Context>, run: &Run, flow: Option<&Flow>, occurrences: &[Occurrence]) -> Option<Failure> {
+async fn excerpt(context: &Arc<Context>, run: &Run, flow: Option<&Flow>, occurrences: &[Occurrence]) -> Option<Excerpt> {
     let steps = flow.map_or(&[][..], |flow| &flow.steps);
     let has_failed = |state: Option<RunState>| state.is_some_and(RunState::is_failure);
     let is_affected = !run.is_part() && occurrences.iter().any(|it| it.job_id == run.job_id && it.result.is_undone());
     let mut candidates = std::iter::once(run).chain(steps.iter().filter(|_| is_affected).filter_map(|step| step.run.as_ref()));
-    let id = candidates.find_map(|whole| {
+    let failed = candidates.find_map(|whole| {
         let step = steps.iter().find(|step| step.run.as_ref().is_some_and(|it| it.id == whole.id));
         let part = step.and_then(|step| step.parts.iter().find(|part| has_failed(part.state))?.run_id);
         part.or((whole.state.is_failure() && !whole.has_parts()).then_some(whole.id))
-    })?;
+    });
+    // The output of a step stands below its flow, far from the cell of the grid that has led here.
+    let id = failed.or((steps.len() > 1 && run.state.is_final() && run.output_bytes > 0).then_some(run.id))?;
     let run = if id == run.id { run.clone() } else { history::run(&context.store, &context.engine, id).await.ok()?? };
     let mut from = Place::START;
     from.offset = run.output_bytes.saturating_sub(END_BYTES);
     let end = tokio::time::timeout(END_WAIT, sheet(context, id, from, &Goal::Before(u64::MAX))).await;
-    Some(Failure { run, end: end.ok().and_then(Result::ok) })
+    Some(Excerpt { run, end: end.ok().and_then(Result::ok) })
 }
 
 /// The runs among which the other attempts are. The page works without them.

@@ -292,7 +292,9 @@ impl<'a> Line<'a> {
     }
 
     fn occurrence(&self, run: &Run, verdict: Verdict) -> Occurrence {
-        let own = || self.runs.iter().filter(|other| !other.is_part() && (step_of(run) == 0 || step_of(other) == step_of(run)));
+        let number = step_of(run);
+        let runs = Vec::from_iter(self.runs.iter().filter(|other| (number == 0 || step_of(other) == number) && !other.is_part()));
+        let own = || runs.iter().copied();
         let last_round = own().map(|run| round_of(run)).max();
         let last = || own().filter(|run| Some(round_of(run)) == last_round);
         let culprit = self.steps.get(&verdict.step);

@@ -5,7 +5,7 @@ use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::{COLUMNS_MAX, Grid, folds};
 use chrono_flow_engine::api::{OccurrencePage, OccurrenceQuery};
-use chrono_flow_model::{Job, JobFlow, Occurrence, Run, UnixMs};
+use chrono_flow_model::{Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{GridPage, View};
 
@@ -21,6 +21,14 @@ pub async fn read(visit: &Visit<'_>, root: &Job, flow: &JobFlow, view: View) -> 
     let mut grid = Grid::new(flow, page.occurrences, COLUMNS_MAX);
     grid.older = grid.older.or(unread);
     Ok(GridPage { root: root.id, grid, view, is_from_ledger: page.is_from_ledger })
+}
+
+/// The occurrence that stands for the root, if it is simply the newest. That saves several queries.
+pub fn last_if_all_is_well(context: &Context, page: &GridPage) -> Option<Occurrence> {
+    let mut all = page.grid.columns.iter().map(|column| &column.occurrence);
+    let newest = all.next_back().filter(|it| it.verdict().is_success() && page.view.until.is_none())?;
+    let is_well = all.all(|it| it.result != OccurrenceResult::Open) && context.engine.jobs_in_trouble(Some(page.root)).is_empty();
+    is_well.then(|| newest.clone())
 }
 
 /// Enough occurrences for `count` entries, if idle neighbours are one. Each has `steps` runs.

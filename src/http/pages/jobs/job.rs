@@ -65,9 +65,13 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         let newest = grid::newest(visit, job, None, ROWS_MAX, ties.flow.steps.len());
         futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job, period.unwrap_or_default()), newest)
     };
-    let last = async { Ok(context.engine.last_occurrences(&[job.id]).await?.pop()) };
-    let (grid, (runs, history, newest), occurrence, mut last_runs) =
-        futures::try_join!(grid, charts, last, lookup::last_runs(context, std::slice::from_ref(job)))?;
+    let last_run =
+        async { if has_grid { Ok(None) } else { Ok(lookup::last_runs(context, std::slice::from_ref(job)).await?.newest.remove(&job.id)) } };
+    let (grid, (runs, history, newest), last) = futures::try_join!(grid, charts, last_run)?;
+    let occurrence = match grid.as_ref().and_then(|page| grid::last_if_all_is_well(context, page)) {
+        None => context.engine.last_occurrences(&[job.id]).await?.pop(),
+        known => known,
+    };
     let is_empty = tab == Tab::Runs && grid.as_ref().map_or(runs.is_empty(), |page| page.grid.columns.is_empty());
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
     let workers = context.engine.workers();
@@ -87,7 +91,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         deleted_up_to: if is_empty { context.store.deleted_up_to(job.id).await } else { None },
         occurrence,
         occurrences: &newest.occurrences,
-        last: last_runs.newest.remove(&job.id),
+        last,
         workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,

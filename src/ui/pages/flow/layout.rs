@@ -51,6 +51,8 @@ pub fn layout(parents: &[Vec<usize>]) -> Layout {
         let wish = |step: &usize| {
             let entering = lines[column].iter().filter(|(_, to)| to == step);
             let wanted = mean(entering.map(|(from, _)| tracks[*from][column - 1 - columns[*from]]));
+            // Crowded columns stay centred. Otherwise each would begin lower than the last.
+            let wanted = wanted.filter(|_| steps.len() <= BOXES_IN_COLUMN_MAX);
             (wanted.unwrap_or(0), if columns[*step] == column { BOX_ROOM } else { LANE_ROOM })
         };
         let wishes: Vec<(i32, i32)> = steps.iter().map(wish).collect();

@@ -15,6 +15,7 @@ pub const STEPS_DRAWN: usize = 50;
 pub const HIDDEN: &str = "Hidden step";
 /// A box fits at least the first number of letters, and at most the second.
 const NAME_LETTERS: (usize, usize) = (12, 30);
+const STATE_LETTERS: usize = 19;
 const LETTER_WIDTH: i32 = 7;
 /// The room left of the text of a box.
 const INDENT: i32 = 34;
@@ -39,7 +40,10 @@ pub fn picture(nodes: &[Node], own: usize, slowest: &[u32]) -> Markup {
     };
     let labels = labels(&Vec::from_iter(nodes.iter().map(|node| node.name)));
     let letters = |step: &usize| labels[*step].chars().map(letters_of).sum::<usize>().max(nodes[*step].words.chars().count() * 6 / 7);
-    let width = INDENT + nearest.iter().map(letters).fold(NAME_LETTERS.0, usize::max) as i32 * LETTER_WIDTH + 8;
+    // The words of a running flow change, and its boxes should stay in place.
+    let is_open = nodes.iter().any(|node| matches!(node.mark, "running" | "queued" | "staged"));
+    let least = if is_open { STATE_LETTERS } else { NAME_LETTERS.0 };
+    let width = INDENT + nearest.iter().map(letters).fold(least, usize::max) as i32 * LETTER_WIDTH + 8;
     let bands = Bands::new(&Vec::from_iter((0..drawn.len()).map(|at| edges(at).map(|(parent, _)| parent).collect())), width);
     let step_at = |step: usize, (x, y): (i32, i32)| {
         let node = &nodes[step];

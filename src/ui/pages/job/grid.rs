@@ -46,7 +46,7 @@ pub fn section(page: &GridPage, flow: &JobFlow, clock: &Clock) -> Markup {
                 nav.actions aria-label="Grid" {
                     @if grid.older.is_some() { a.button href=(View { until: grid.older, ..view }.address(root)) { "Older" } }
                     @if view.until.is_some() { a.button href=(View { until: None, ..view }.address(root)) { "Newest" } }
-                    a.button data-needs="operator" href=(View { is_selecting: !view.is_selecting, ..view }.address(root)) {
+                    a.button data-needs="operator" href={ (View { is_selecting: !view.is_selecting, ..view }.address(root)) "#grid" } {
                         @if view.is_selecting { "Stop selecting" } @else { "Select…" }
                     }
                 }
@@ -75,8 +75,7 @@ pub fn section(page: &GridPage, flow: &JobFlow, clock: &Clock) -> Markup {
 fn summary(grid: &Grid) -> String {
     let part = |mark: Mark| {
         let count: u64 = grid.columns.iter().filter(|column| Mark::of_flow(&column.occurrence) == mark).map(|column| column.count).sum();
-        let word = mark.word().to_lowercase();
-        (count > 0).then(|| format!("{} {word}", number(count as i64)))
+        (count > 0).then(|| format!("{} {}", number(count as i64), mark.word().to_lowercase()))
     };
     grid.marks().into_iter().filter_map(part).reduce(|all, part| all + " · " + &part).unwrap_or("No older occurrences".to_owned())
 }

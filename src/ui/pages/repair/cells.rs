@@ -6,10 +6,10 @@ use crate::pages::flow::is_final;
 use crate::pages::occurrences::due;
 use crate::sent::BACK;
 use crate::time::Clock;
-use crate::widgets::{icon, mark, plural, prose};
+use crate::widgets::{icon, listed, mark, plural, prose};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_model::runs::ending::capital;
-use chrono_flow_model::{Job, JobFlow, JobId, Occurrence, On, Overlap, RunId};
+use chrono_flow_model::{Job, JobFlow, JobId, JobStep, Occurrence, On, Overlap, RunId, Verdict};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Action {
@@ -61,15 +61,27 @@ pub struct Day<'a> {
     pub stage: Stage,
 }
 
+impl Day<'_> {
+    fn result_of(&self, step: &JobStep) -> Option<Verdict> {
+        self.occurrence.steps.iter().find(|it| Some(it.job_id) == step.job_id).map(|it| it.verdict())
+    }
+
+    fn names(&self) -> String {
+        let steps = self.occurrence.steps.iter().filter(|step| self.selected.contains(&Some(step.job_id)));
+        let names = Vec::from_iter(steps.map(|step| step.job_name.clone()));
+        if names.is_empty() || self.selected.contains(&None) { "the whole flow".to_owned() } else { listed(names.into_iter()) }
+    }
+}
+
 pub enum Stage {
-    Planned(Plan),
-    Begun(Plan),
+    Planned(DayPlan),
+    Begun(DayPlan),
     Refused(String),
     /// The request failed in a way that does not say whether the repair has begun.
     InDoubt(String),
 }
 
-pub struct Plan {
+pub struct DayPlan {
     /// The form sends it back, to confirm exactly this plan.
     pub key: String,
     pub selected: Vec<String>,
@@ -77,6 +89,7 @@ pub struct Plan {
     pub paused: Vec<String>,
     pub reused: Vec<String>,
     pub defaulted: Vec<String>,
+    pub undone_by: Vec<String>,
 }
 
 /// The part of a selected step in a repair.
@@ -87,14 +100,16 @@ enum Part {
     AfterFailure,
     Last,
     Paused,
+    Blocked,
 }
 
-const PARTS: [(Part, &str); 5] = [
+const PARTS: [(Part, &str); 6] = [
     (Part::Marked, "Marked as done"),
     (Part::Runs, "Runs"),
     (Part::AfterFailure, "Runs only after a failure"),
     (Part::Last, "Runs last, in any case"),
     (Part::Paused, "Paused, so it does not run"),
+    (Part::Blocked, "Does not run: a parent is not done"),
 ];
 
 pub fn cells(page: &CellsPage, clock: &Clock) -> Markup {
@@ -151,11 +166,12 @@ pub fn cells(page: &CellsPage, clock: &Clock) -> Markup {
 
 fn day(page: &CellsPage, day: &Day, clock: &Clock) -> Markup {
     let due = due(&day.occurrence, clock);
+    let reason = |why: &str| html! { p.muted { "Selected: " bdi { (day.names()) } } p { (prose(&capital(why))) } };
     let (class, word, content) = match &day.stage {
         Stage::Planned(it) => ("queued", "Planned", html! { (plan(page.flow, day, it)) input type="hidden" name="seen" value=(it.key); }),
         Stage::Begun(it) => ("running", "Begun", plan(page.flow, day, it)),
-        Stage::Refused(why) => ("failed", "Refused", html! { p { (prose(&capital(why))) } }),
-        Stage::InDoubt(why) => ("lost", "It may have begun", html! { p { (prose(&capital(why))) } }),
+        Stage::Refused(why) => ("failed", "Refused", reason(why)),
+        Stage::InDoubt(why) => ("lost", "It may have begun", reason(why)),
     };
     html! {
         li {
@@ -176,8 +192,12 @@ fn day(page: &CellsPage, day: &Day, clock: &Clock) -> Markup {
     }
 }
 
-fn plan(flow: &JobFlow, day: &Day, plan: &Plan) -> Markup {
+fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
     let parts = parts(flow, day, plan);
+    let builds_on_earlier =
+        parts.contains(&Part::Runs) && plan.selected.first() != flow.steps.first().and_then(|root| root.job_name.as_ref());
+    let finals = flow.steps.iter().filter(|step| is_final(&step.after) && day.result_of(step).is_some_and(|it| it.result.has_run()));
+    let finals = Vec::from_iter(finals.filter_map(|step| step.job_name.clone()));
     let line = |words: &str, names: &[String]| {
         html! { @if !names.is_empty() { dt { (words) } dd { @for (at, name) in names.iter().enumerate() { @if at > 0 { ", " } bdi { (name) } } } } }
     };
@@ -186,15 +206,17 @@ fn plan(flow: &JobFlow, day: &Day, plan: &Plan) -> Markup {
             @for (part, words) in PARTS {
                 (line(words, &Vec::from_iter(plan.selected.iter().zip(&parts).filter(|(_, own)| **own == part).map(|(name, _)| name.clone()))))
             }
+            @if builds_on_earlier { (line("May have undone earlier steps", &finals)) }
             (line("Keeps its old result", &plan.stale))
             (line("Old value, unless a step writes it", &plan.reused))
             (line("Default, unless you give a value", &plan.defaulted))
+            (line("May have undone the steps that don't run again", &plan.undone_by))
         }
     }
 }
 
 /// One for each selected step. Their parents come before them.
-fn parts(flow: &JobFlow, day: &Day, plan: &Plan) -> Vec<Part> {
+fn parts(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Vec<Part> {
     let mut known = vec![None; flow.steps.len()];
     let part = |name: &String| {
         let number = flow.steps.iter().position(|step| step.job_name.as_ref() == Some(name));
@@ -205,9 +227,14 @@ fn parts(flow: &JobFlow, day: &Day, plan: &Plan) -> Vec<Part> {
             let parent = known.get(edge.step as usize).copied().flatten();
             matches!((edge.on, parent), (On::FlowFailure, _) | (On::Failure, Some(_)) | (On::Success, Some(Part::AfterFailure)))
         });
+        let is_blocked = after.iter().filter(|edge| edge.on == On::Success).any(|edge| match known[edge.step as usize] {
+            Some(parent) => matches!(parent, Part::Paused | Part::Blocked),
+            None => day.result_of(&flow.steps[edge.step as usize]).is_some_and(|parent| !parent.is_success()),
+        });
         let part = match job {
             Some(job) if day.marked.contains(&job) => Part::Marked,
             _ if plan.paused.contains(name) => Part::Paused,
+            _ if is_blocked => Part::Blocked,
             _ if needs_failure => Part::AfterFailure,
             _ if is_final(after) => Part::Last,
             _ => Part::Runs,

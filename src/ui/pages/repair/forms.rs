@@ -43,7 +43,7 @@ impl RepairPage<'_> {
                 @if let Some(first) = self.occurrences.first() { (notice(first, None, clock)) }
                 (named("These steps are paused, and will not run", paused))
                 (content)
-                (named("After other steps, these final steps get their turn again", self.flow.steps.iter().filter(|step| is_final(&step.after)).collect()))
+                (named("Final steps get a new turn at the end", self.flow.steps.iter().filter(|step| is_final(&step.after)).collect()))
                 p { a href={ "/ui/runs/" (self.run.id) } { "Back to the run" } }
             }
         }

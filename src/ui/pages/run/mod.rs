@@ -23,12 +23,14 @@ use actions::actions;
 use page::later;
 use story::{started_by, story};
 
-pub use page::{Failure, RunPage};
+pub use page::{Excerpt, RunPage};
 
 /// With more attempts, only the story links to them.
 const ATTEMPT_TABS_MAX: usize = 4;
 /// A longer command is folded.
 const OPEN_BYTES_MAX: usize = 600;
+/// An output of this size has no line that fills a wide screen.
+const BRIEF_BYTES_MAX: u64 = 1_500;
 
 pub fn run(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
@@ -58,7 +60,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
             div data-live="occurrence" {
                 @if let Some(root) = page.occurrences.first() { (occurrences::notice(root, Some(run), clock)) }
             }
-            div data-live="failure" { @if let Some(it) = &page.failure { (failure(it, run)) } }
+            div data-live="excerpt" { @if let Some(it) = &page.excerpt { (excerpt(it, run)) } }
             @if !run.parameters.is_empty() {
                 p.given { span.muted { "Parameters" } @for (name, value) in &run.parameters { " " code { (name) "=" bdi { (value) } } } }
             }
@@ -103,11 +105,11 @@ pub fn day(page: &RunPage, clock: &Clock) -> String {
     date.unwrap_or_else(|| clock.date(page.run.scheduled_at)).civil().strftime("%a %-d %b %Y").to_string()
 }
 
-fn failure(Failure { run, end }: &Failure, shown: &Run) -> Markup {
+fn excerpt(Excerpt { run, end }: &Excerpt, shown: &Run) -> Markup {
     html! {
-        section.last-lines aria-labelledby="failure" {
+        section.last-lines.failed[run.state.is_failure()].brief[run.output_bytes <= BRIEF_BYTES_MAX] aria-labelledby="excerpt" {
             header {
-                h2 #failure {
+                h2 #excerpt {
                     @if run.id == shown.id { "End of the output" } @else { bdi { (run.job_name) } @if run.is_part() { ", " (place(run)) } }
                     " " span { (prose(&note(run))) }
                 }

@@ -28,11 +28,11 @@ pub struct RunPage<'a> {
     pub flow: Result<Option<&'a Flow>, &'a str>,
     /// Those of the root and its steps that the reader may see, in the order of the steps.
     pub occurrences: &'a [Occurrence],
-    pub failure: Option<Failure>,
+    pub excerpt: Option<Excerpt>,
 }
 
-/// The command whose failure explains the page: the run itself, a part of it, or another step of its flow.
-pub struct Failure {
+/// The output that the page begins with: that of the run itself, of a failed part, or of the failed step of its flow.
+pub struct Excerpt {
     pub run: Run,
     /// The end of its output. None if that can't be read now.
     pub end: Option<Sheet>,

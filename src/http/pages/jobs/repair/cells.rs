@@ -15,7 +15,7 @@ use chrono_flow_api::grid::COLUMNS_MAX;
 use chrono_flow_engine::api::RepairPlan;
 use chrono_flow_model::occurrences::occurrence::StepResult;
 use chrono_flow_model::{JobId, Occurrence, RepairRequest, RunId};
-use chrono_flow_ui::pages::repair::cells::{Action, CellsPage, Day, Plan, Stage, cells};
+use chrono_flow_ui::pages::repair::cells::{Action, CellsPage, Day, DayPlan, Stage, cells};
 
 use super::run::values;
 
@@ -39,6 +39,7 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
         let values = form.text(&format!("values.{run}"));
         let steps = steps(&occurrence, &selected, action);
         let marked = steps.iter().filter(|_| action == Action::Mark).map(|step| step.job_id).collect();
+        // A whole flow runs by today's edges, also for a time at which nothing ran.
         let action = if action == Action::RepeatOnly && selected.contains(&None) { Action::RepeatFrom } else { action };
         let result = match (&outage, request(action, &steps, form.text("reason"), values)) {
             // Each further repair would wait for seconds, and then fail, too.
@@ -113,10 +114,10 @@ fn request(action: Action, steps: &[StepResult], reason: &str, typed: &str) -> R
 async fn advance(context: &Context, run: RunId, request: RepairRequest, form: &Form) -> Result<Stage, Problem> {
     let requester = context.caller.requester(None);
     let planned = context.engine.preview_repair(run, request.clone(), &requester).await?;
-    let RepairPlan { root, selected, stale, paused, reused, defaulted, .. } = planned;
+    let RepairPlan { root, selected, stale, paused, reused, defaulted, undone_by, .. } = planned;
     // The end of the occurrence changes with each repair, so a form that is sent again repeats nothing.
     let key = hash(&format!("{:?}", (root.run_id, root.finished_at, &selected, &paused)));
-    let plan = Plan { key, selected, stale, paused, reused, defaulted };
+    let plan = DayPlan { key, selected, stale, paused, reused, defaulted, undone_by };
     if !form.all("seen").any(|seen| seen == plan.key) {
         return Ok(Stage::Planned(plan));
     }
