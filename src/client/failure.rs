@@ -124,7 +124,8 @@ pub struct Pointer {
 fn edge_meant(place: &str, sent: &Value) -> Option<String> {
     let (field, index) = place.strip_suffix(']')?.split_once('[')?;
     let (job, end) = sent[field][index.parse::<usize>().ok()?].as_str()?.rsplit_once(':')?;
-    On::ALL.map(On::name).into_iter().find(|on| *on != end && on.get(..4) == end.get(..4)).map(|on| format!("{job}:{on}"))
+    let shared = |on: &&str| on.bytes().zip(end.bytes()).take_while(|(one, other)| one == other).count();
+    On::ALL.map(On::name).into_iter().max_by_key(shared).filter(|on| *on != end && shared(on) >= 4).map(|on| format!("{job}:{on}"))
 }
 
 impl Problem {

@@ -325,7 +325,7 @@ impl Core {
                     let level = placement::level_for(ledger, job.id);
                     let (reason, cause) = fleet.why_nobody_from(level, &job.spec, now.since(run.start_at), holders.as_deref());
                     given_up.push((run.id, reason, cause));
-                } else if let Some(session) = fleet.choose_for(ledger, &job, is_late) {
+                } else if let Some(session) = fleet.choose_for_run(ledger, &job, run.id, is_late) {
                     assign.push(Assign { run: run.id, session, is_late });
                 }
             }
@@ -362,7 +362,7 @@ impl Core {
             let has_deadline =
                 if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
             let is_late = has_deadline && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
-            let is_movable = !self.moved.contains_key(&id) && ledger.bound_to(id).is_none();
+            let is_movable = !self.moved.contains_key(&id) && ledger.only_worker(run).is_none();
             if is_late || is_movable && index.take_room(fleet, &job.spec, level, &mut room) {
                 self.moved.insert(id, now);
                 self.staging.ask_back(id);

@@ -12,7 +12,7 @@ use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::{FLOWS, level_max};
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::worker::{label_of, selects};
-use chrono_flow_model::{Job, JobId, JobSpec, Reason, SessionId, WorkerLimits, has_labels};
+use chrono_flow_model::{Job, JobId, JobSpec, Reason, RunId, SessionId, WorkerId, WorkerLimits, has_labels};
 
 /// The longest wait of a manual run for a worker.
 pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
@@ -219,6 +219,25 @@ impl Fleet {
         Some(*id)
     }
 
+    /// For a retry: a worker with room that has not failed it, or else the one whose failure is oldest.
+    pub(super) fn choose_other(
+        &mut self,
+        job: &JobSpec,
+        failed_on: &[WorkerId],
+        is_candidate: impl Fn(&Health) -> bool,
+    ) -> Option<SessionId> {
+        let has_room = |health: &Health| health.answers && !health.is_full && health.outstanding < health.session.slots;
+        (0..failed_on.len()).map(|forgiven| &failed_on[forgiven..]).find_map(|avoided| {
+            self.choose_among(job, |health| has_room(health) && !avoided.contains(&health.session.worker) && is_candidate(health))
+        })
+    }
+
+    /// Like `choose_for`, for a run that may be a retry.
+    pub(super) fn choose_for_run(&mut self, ledger: &Ledger, job: &Job, run: RunId, is_late: bool) -> Option<SessionId> {
+        let other = self.choose_other(&job.spec, ledger.failed_on(run), |health| health.level >= level_for(ledger, job.id));
+        other.or_else(|| self.choose_for(ledger, job, is_late))
+    }
+
     /// The number of free slots of each worker. `due` returns how many due runs a session has.
     pub fn room(&self, due: impl Fn(SessionId) -> u32) -> BTreeMap<SessionId, u32> {
         let free = |(id, health): (&SessionId, &Health)| (*id, health.session.slots.saturating_sub(due(*id)));
@@ -289,7 +308,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use chrono_flow_model::{UnixMs, WorkerId};
+    use chrono_flow_model::UnixMs;
 
     fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

@@ -79,8 +79,9 @@ impl PackedJob {
     }
 
     fn of(head: &Head, text: &str) -> PackedJob {
-        static TIES: LazyLock<[Finder; 5]> =
-            LazyLock::new(|| ["\"after\":", "\"needs\":", "\"locks\":", "\"fan_out\":", "\"priority\":"].map(Finder::new));
+        static TIES: LazyLock<[Finder; 6]> = LazyLock::new(|| {
+            ["\"after\":", "\"same_worker\":", "\"needs\":", "\"locks\":", "\"fan_out\":", "\"priority\":"].map(Finder::new)
+        });
         static PARAMETERS: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"parameters\""));
         let mut bytes = Vec::with_capacity(size_of::<Head>() + head.name.len() + text.len());
         bytes.push(0);

@@ -1,6 +1,6 @@
 //! The fields of a job that tie it to other jobs and to locks. Few jobs have any, so the ledger keeps them parsed.
 
-use chrono_flow_model::{FanOut, JobId, On};
+use chrono_flow_model::{FanOut, JobId, On, Stage};
 
 use super::packed::PackedJob;
 
@@ -14,6 +14,7 @@ pub struct Ties {
     pub priority: i32,
     pub wait_max_s: u32,
     pub queue_max: u32,
+    pub same_worker: bool,
 }
 
 /// Another job. It may be deleted.
@@ -38,11 +39,16 @@ impl Ties {
             priority: spec.priority,
             wait_max_s: spec.wait_max_s,
             queue_max: spec.queue_max,
+            same_worker: spec.same_worker,
         })
     }
 
     pub fn parents(&self) -> impl Iterator<Item = JobId> {
         self.after.iter().map(|(link, _)| link.id)
+    }
+
+    pub fn stage(&self) -> Stage {
+        self.after.first().map_or(Stage::Ordinary, |(_, on)| on.stage())
     }
 
     pub fn links(&self) -> impl Iterator<Item = &Link> {

@@ -39,7 +39,8 @@ fn cases() -> Value {
         ["deadline_unused", {"command": "x", "after": ["load"], "notify": {"finish_by": "06:00", "on": ["failure"]}}, {"notify": {"on": ["overdue"]}}],
         ["deadline_too_early", {"command": "x", "after": ["load"], "notify": {"finish_by": "03:00"}}, {"notify": {"finish_by": "03:10"}}],
         ["deadline_too_early", {"command": "x", "schedule": "@daily", "jitter_s": 900, "notify": {"finish_by": "00:10"}}, {"jitter_s": 60}],
-        ["not_on_same_worker", {"command": "x", "after": ["load"], "worker_selector": {"gpu": "yes"}}, {"worker_selector": {"gpu": null}}],
+        ["not_on_same_worker", {"command": "x", "after": ["load"], "worker_selector": {"gpu": "yes"}}, {"after": ["monthly"]}],
+        ["idle_hides_failure", {"command": "x", "idle_exit_codes": [3], "retry": {"max_attempts": 2}}, {"retry": {"max_attempts": 1}}],
         ["edges_exclude", {"command": "x", "after": [failure("import"), failure("load")]}, {"after": ["import", failure("load")]}],
     ])
 }

@@ -226,3 +226,32 @@ fn an_old_worker_is_a_trouble_and_fails_a_rollout_until_it_is_forgotten() {
     api.call("POST", &format!("/runs/{run}/resume"), &[], Some("{}")).expect(202);
     assert_eq!(ended_flow(&cluster, &run, 1)["state"], "succeeded");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn flow_end_runs_once_for_each_round_through_killed_leaders() {
+    let mut cluster = Cluster::start_with(Options { workers: 2, ..Options::default() });
+    cluster.wait_level(7);
+    let (api, witness, open) = (cluster.api(), cluster.path("witness"), cluster.path("open"));
+    let root = api.create(json!({"name": "root", "same_worker": true, "command": "true"}));
+    let work = format!("echo work >> {witness:?}; until test -e {open:?}; do sleep 0.05; done; test $CHRONO_FLOW_ATTEMPT = 3");
+    api.create(json!({"name": "work", "after": ["root"], "command": work}));
+    let end = format!("echo end $CHRONO_FLOW_RESULT >> {witness:?}; sleep 1");
+    api.create(json!({"name": "end", "after": [{"job": "root", "on": "flow_end"}], "command": end}));
+    let post = |path: String, key: &str, body: &str| api.call("POST", &path, &[("idempotency-key", key)], Some(body)).expect(202);
+    let started = post(format!("/jobs/{}/run", root["id"]), "start", r#"{"flow": true}"#);
+    let run = started["id"].as_str().unwrap();
+
+    eventually("the work starts", || (count(&witness, "work") == 1).then_some(()));
+    post(format!("/runs/{run}/cancel"), "cancel", r#"{"flow": true}"#);
+    kill_leader(&mut cluster);
+    ended_flow(&cluster, run, 0);
+    std::fs::write(&open, "").unwrap();
+    for (round, during) in [(1, "work"), (2, "end")] {
+        post(format!("/runs/{run}/resume"), during, r#"{"from": "work"}"#);
+        eventually(during, || (count(&witness, during) > round).then_some(()));
+        kill_leader(&mut cluster);
+        assert_eq!(ended_flow(&cluster, run, round as u32)["steps"][2]["state"], "succeeded");
+    }
+    assert_eq!(lines(&witness), ["work", "end incomplete", "work", "end failed", "work", "end done"]);
+}

@@ -122,6 +122,18 @@ fn a_file_meets_one_deadline_and_idle_polls_meet_none() {
 }
 
 #[test]
+fn a_late_file_does_not_meet_the_next_deadline_after_missed_polls_either() {
+    let mut days = Days::from(DAY);
+    let poll = days.add(json!({"name": "f/poll", "schedule": "@hourly", "idle_exit_codes": [1], "catch_up": "none"}), IDLE);
+    days.hears_by(2, &[]);
+    days.world.nobody_leads(HOUR_MS + 600_000);
+    days.world.take_over();
+    days.hears_by(6, &["overdue f/poll"]);
+    days.file_at(poll, 7);
+    days.hears_by(30, &["recovery f/poll", "overdue f/poll"]);
+}
+
+#[test]
 fn an_open_poll_that_turns_out_idle_leaves_no_alarm_after_work_that_is_done() {
     let mut days = Days::from(DAY);
     let poll = days.add(json!({"name": "f/poll", "schedule": "0 2,5 * * *", "idle_exit_codes": [1]}), IDLE);
@@ -134,12 +146,12 @@ fn an_open_poll_that_turns_out_idle_leaves_no_alarm_after_work_that_is_done() {
 #[test]
 fn a_pause_of_the_root_excuses_a_day_and_that_of_a_step_does_not() {
     let mut days = Days::from(DAY);
-    days.add(json!({"name": "f/a", "schedule": "0 2 * * *"}), GOOD);
-    let step = days.add(json!({"name": "f/b", "after": ["f/a"], "is_enabled": false}), GOOD);
+    let root = days.add(json!({"name": "f/a", "schedule": "0 2 * * *"}), GOOD);
+    days.add(json!({"name": "f/b", "after": ["f/a"], "is_enabled": false}), GOOD);
     days.set_folder(json!("06:00"), json!({"reason": "repairs", "until": DAY + 12 * HOUR_MS}));
     days.hears_by(29, &[]);
     days.hears_by(30, &["overdue f/a", "overdue f/b"]);
-    assert!(days.shows(step, Overdue).text.contains("pause"));
+    assert!(days.shows(root, Overdue).text.ends_with("Its step `f/b` was skipped because of a pause."));
 }
 
 #[test]

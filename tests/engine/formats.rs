@@ -334,7 +334,11 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         repair(3, RepairAction::RepeatOnly(vec![job])),
         repair(4, RepairAction::Resume { from: Some(job) }),
         OccurrenceCommand::Await(vec![(run, JobId(1), Awaited { asked_for: at, due: Some(at), verdict: Some(verdict) })]),
-        OccurrenceCommand::CancelFlow { at, request: Request { id: uuid::Uuid::from_u128(76), is_named: true }, flow: RunId::at(at - 2, 7) },
+        OccurrenceCommand::CancelFlow {
+            at,
+            request: Request { id: uuid::Uuid::from_u128(76), is_named: true },
+            flow: RunId::at(at - 2, 7),
+        },
         OccurrenceCommand::NewestDone(vec![(job, Some(at))]),
         OccurrenceCommand::Recall { jobs: vec![(job, JobHealth::inherited(undone, 3))], is_last: true },
         OccurrenceCommand::Remind { at, jobs: vec![job] },

@@ -103,6 +103,7 @@ mod tests {
         frozen(KeptEvent::Gone { at, usage: Some(Usage { cpu_ms: 2, memory_peak_bytes: Some(3) }) }, "06 08 01 020103");
         let wrote = [Ok([("A".into(), "1".into())].into()), Err("b".into())].map(KeptEvent::Wrote);
         frozen((KeptEvent::InFlow, wrote), "07 0800 0101410131 0801 0162");
+        frozen(KeptEvent::IdlesWith(vec![3]), "09 0103");
         frozen([Ending::Drained, Ending::LeaseOver, Ending::NotTakenOver, Ending::GivenUp, Ending::GuardianLost], "02 03 04 05 06");
         frozen([KeptOrder::Take { keep_ms: 1 }, KeptOrder::Lease { end_boot_ms: 2, keep_ms: 3 }], "0001 010203");
         frozen(KeptOrder::Stop { run, grace_ms: 7, why: Ending::Cancelled(Reason::Overlap) }, "02 RUN 07 0100");

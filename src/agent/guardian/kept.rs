@@ -16,7 +16,6 @@ use crate::output::buffer::Suspended;
 use crate::output::mask::{Mask, MaskState};
 use crate::output::spool::BATCH_BYTES;
 use crate::runs::{Ending, KeptEvent, KeptJob};
-use chrono_flow_model::flows::member::FLOW_ID_VARIABLE;
 use chrono_flow_model::{OutputPart, RunId, Stream};
 use chrono_flow_platform::os::clock::Moment;
 
@@ -64,7 +63,7 @@ impl Kept {
             ends_with_lease: order.kill_on_lease_end,
             timeout_s: order.spec.timeout_s,
             time_out_boot_ms: None,
-            events: order.spec.parameters.contains_key(FLOW_ID_VARIABLE).then_some(KeptEvent::InFlow).into_iter().collect(),
+            events: KeptEvent::first(&order.spec),
             events_sent: 0,
             pipes,
             is_open: [true; 2],

@@ -95,7 +95,7 @@ impl Runs {
             main: None,
             kill_on_lease_end: order.kill_on_lease_end,
             kill_grace_ms: order.kill_grace_ms,
-            success_exit_codes: order.spec.success_exit_codes.clone(),
+            success_exit_codes: [&order.spec.success_exit_codes[..], &order.spec.idle_exit_codes].concat(),
             has_exited: false,
             spares_daemons: false,
             has_named_stopped: false,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use chrono_flow_model::flows::member::FLOW_ID_VARIABLE;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage, Values};
 
@@ -25,15 +26,41 @@ pub struct KeptJob {
 /// An event of a kept run. The next worker gets all of them, from `Started` on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum KeptEvent {
-    Started { pid: u32, start_time_ticks: u64, at: UnixMs },
+    Started {
+        pid: u32,
+        start_time_ticks: u64,
+        at: UnixMs,
+    },
     Stopping(Ending),
     Exceeded(Limit),
-    Exited { exit: Exit, at: UnixMs, is_last: bool },
-    Stopped { processes: String },
-    Unkillable { processes: String },
-    Gone { at: UnixMs, usage: Option<Usage> },
+    Exited {
+        exit: Exit,
+        at: UnixMs,
+        is_last: bool,
+    },
+    Stopped {
+        processes: String,
+    },
+    Unkillable {
+        processes: String,
+    },
+    Gone {
+        at: UnixMs,
+        usage: Option<Usage>,
+    },
     InFlow,
     Wrote(Result<Values, String>),
+    /// The `idle_exit_codes` of its job, if that has any.
+    IdlesWith(Vec<u8>),
+}
+
+impl KeptEvent {
+    /// The events before the start. They carry what the frozen format of [`KeptJob`] lacks.
+    pub(crate) fn first(spec: &JobSpec) -> Vec<KeptEvent> {
+        let in_flow = spec.parameters.contains_key(FLOW_ID_VARIABLE).then_some(KeptEvent::InFlow);
+        let idles = (!spec.idle_exit_codes.is_empty()).then(|| KeptEvent::IdlesWith(spec.idle_exit_codes.clone()));
+        in_flow.into_iter().chain(idles).collect()
+    }
 }
 
 impl KeptJob {
@@ -81,6 +108,11 @@ impl Runs {
             KeptEvent::InFlow => {
                 if let Some((_, _, live)) = self.live(token) {
                     live.is_in_flow = true;
+                }
+            }
+            KeptEvent::IdlesWith(codes) => {
+                if let Some((_, _, live)) = self.live(token) {
+                    Arc::make_mut(&mut Arc::make_mut(&mut live.waited.launch).spec).idle_exit_codes = codes;
                 }
             }
             KeptEvent::Wrote(written) => self.wrote(token, written),

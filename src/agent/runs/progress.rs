@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Outcome, RunId, RunState, UnixMs, Usage, Values};
+use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Usage, Values};
 
 use super::{
     Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
@@ -264,17 +264,17 @@ impl Runs {
             None => (None, None),
         };
         let (ending, exceeded, usage) = (live.ending, live.exceeded.map(str::to_owned), live.usage);
+        let is_among = |codes: &[u8]| codes.iter().any(|code| Some(i32::from(*code)) == exit_code);
         let (state, reason) = match ending {
             Some(ending) => ending.state_and_reason(),
-            None if exit_code.is_some_and(|code| launch.spec.success_exit_codes.iter().any(|good| i32::from(*good) == code)) => {
-                (RunState::Succeeded, None)
-            }
+            None if is_among(&launch.spec.success_exit_codes) => (RunState::Succeeded, None),
+            None if is_among(&launch.spec.idle_exit_codes) => (RunState::Succeeded, Some(Reason::Idle)),
             None => (RunState::Failed, None),
         };
         let exceeded = exceeded.filter(|_| ending.is_none() && state == RunState::Failed);
-        let (state, values, refusal) = match (state == RunState::Succeeded).then(|| live.take_values()).transpose() {
-            Ok(values) => (state, values.unwrap_or_default(), None),
-            Err(refusal) => (RunState::Failed, Values::new(), Some(refusal)),
+        let (state, reason, values, refusal) = match (state == RunState::Succeeded).then(|| live.take_values()).transpose() {
+            Ok(values) => (state, reason, values.unwrap_or_default(), None),
+            Err(refusal) => (RunState::Failed, None, Values::new(), Some(refusal)),
         };
         let cause = ending.and_then(Ending::error).or(exceeded).or(refusal).or(captured.error);
         let errors: Vec<String> = cause.into_iter().chain(live.remains.text(ending.is_some())).collect();

@@ -101,6 +101,7 @@ summaries! {
         stale: Vec<String>,
         reused: Vec<String>,
         defaulted: Vec<String>,
+        undone_by: Vec<String>,
         paused: Vec<String>,
     }
 

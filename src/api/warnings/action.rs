@@ -3,7 +3,7 @@
 use url::Url;
 
 use chrono_flow_model::flows::member::DATE_VARIABLE;
-use chrono_flow_model::{Action, Code, EnvValue, HttpRequest, JobSpec, Warning};
+use chrono_flow_model::{Action, Code, EnvValue, HttpRequest, JobSpec, OnWorkerLost, Warning};
 use chrono_flow_platform::net::Proxies;
 
 use super::passwords;
@@ -45,6 +45,13 @@ pub fn warnings(spec: &JobSpec) -> Vec<Warning> {
             Code::SecretAsText.warn(format!("The variable `{name}` gets this text, and no secret."), SECRET_FORM).at("env")
         });
     found.into_iter().flatten().chain(of_env).collect()
+}
+
+pub fn idle_hides_failure(spec: &JobSpec) -> Option<Warning> {
+    let is_retried = spec.retry.max_attempts > 1 || spec.on_worker_lost == OnWorkerLost::Retry;
+    let text = "If this job takes its input away and then fails, its retry finds nothing to do, and nobody is told.";
+    let remedy = "Leave the retries to the next poll, or let only a later step remove the input.";
+    (is_retried && !spec.idle_exit_codes.is_empty()).then(|| Code::IdleHidesFailure.warn(text, remedy).at("idle_exit_codes"))
 }
 
 /// The scripts that commands such as `bash -c '…'` have, each with the words of its shell.

@@ -26,6 +26,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     let has_days = spec.calendar.is_some() || !spec.business_days.is_empty();
     let agenda = has_days.then(|| around.agenda(job)).flatten();
     let mut all = action::warnings(spec);
+    all.extend(action::idle_hides_failure(spec));
     all.extend(times::of_schedule(job, agenda.as_ref(), now));
     all.extend(times::catch_up_defeated(job, now));
     all.extend(ties::old_successes(spec, around, now));

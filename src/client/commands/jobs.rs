@@ -1,5 +1,8 @@
 //! `chrono-flow job …`
 
+use std::cell::LazyCell;
+use std::collections::HashMap;
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
@@ -19,7 +22,7 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
-use chrono_flow_model::{Cause, Deadline, Edge, JobSpec, Need, OccurrenceResult, On, RunState, form};
+use chrono_flow_model::{Cause, Deadline, DeadlineState, Edge, JobId, JobSpec, Need, OccurrenceResult, On, RunState, form};
 
 use super::calendars::{backfills, skips};
 use super::find_job::Found;
@@ -135,7 +138,7 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
     // Programs rely on the order of the ids.
     let is_for_people = !screen.is_json() && screen.format != Format::Name;
     let is_from_ledger = match filter.sort.or(is_for_people.then(JobOrder::default)) {
-        None => api.show_pages(screen, "/jobs", &query, 0, HEADING, |job| row(screen, job))?,
+        None => api.show_pages(screen, "/jobs", &query, 0, HEADING, |job| row(screen, job, |_| None))?,
         Some(order) if screen.is_json() => {
             let (jobs, is_from_ledger) =
                 sorted(api, &query, order, |page| Ok(page.read::<Vec<Value>>()?.iter().map(Value::to_string).collect()))?;
@@ -151,7 +154,9 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
 
 /// Returns whether the database was down.
 fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOrder) -> Result<bool, Failure> {
-    let rows_of = |page: &ApiResponse| Ok(page.read::<Vec<_>>()?.into_iter().map(|job| row(screen, job)).collect());
+    let overdue = LazyCell::new(|| overdue(api).unwrap_or_default());
+    let rows_of =
+        |page: &ApiResponse| Ok(page.read::<Vec<_>>()?.into_iter().map(|job| row(screen, job, |id| overdue.get(&id).cloned())).collect());
     let with_occurrences = [query, &[("last_occurrence", (screen.format != Format::Name).to_string())]].concat();
     let (rows, is_from_ledger) = match sorted(api, &with_occurrences, order, rows_of) {
         Err(older) if older.is("unknown_parameter") => sorted(api, query, order, rows_of),
@@ -161,7 +166,14 @@ fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOr
     screen.table(&[HEADING, more].concat(), rows).map(|()| is_from_ledger)
 }
 
-fn row(screen: &Screen, Listed { job, after }: Listed) -> Vec<String> {
+/// The words for each job that has missed its deadline.
+fn overdue(api: &Api) -> Option<HashMap<JobId, String>> {
+    let deadlines: Vec<Deadline> = api.get("/deadlines?limit=1000").ok()?.read().ok()?;
+    let missed = deadlines.into_iter().filter(|it| it.state == DeadlineState::Overdue);
+    Some(missed.map(|it| (it.job_id, format!("Overdue. {}", it.text))).collect())
+}
+
+fn row(screen: &Screen, Listed { job, after }: Listed, overdue: impl Fn(JobId) -> Option<String>) -> Vec<String> {
     let result = last_result(&job);
     let mut row = vec![
         job.id.to_string(),
@@ -175,7 +187,7 @@ fn row(screen: &Screen, Listed { job, after }: Listed) -> Vec<String> {
         or_empty(job.in_words),
     ];
     if let Some(last) = job.last_occurrence {
-        row.extend([due(screen, &last), or_empty(work_took(&last)), or_empty(last.cause.map(|_| last.text))]);
+        row.extend([due(screen, &last), or_empty(work_took(&last)), or_empty(overdue(job.id).or(last.cause.map(|_| last.text)))]);
     }
     row
 }

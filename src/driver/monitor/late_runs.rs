@@ -95,7 +95,7 @@ fn overdue_steps(ledger: &Ledger, now: UnixMs) -> Vec<(RunId, u32)> {
             let is_for_failure = member
                 .after
                 .iter()
-                .any(|edge| edge.on == On::Failure || edge.on == On::Success && for_failure.get(edge.step as usize) == Some(&true));
+                .any(|edge| edge.on.is_for_failure() || edge.on == On::Success && for_failure.get(edge.step as usize) == Some(&true));
             for_failure.push(is_for_failure);
             if member.run.is_none()
                 && !is_for_failure

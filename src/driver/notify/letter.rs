@@ -145,6 +145,10 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
+        Some(id) if ledger.group(id).is_some_and(|flow| flow.members.iter().any(|step| step.stage().is_final())) => Some(format!(
+            " Once all steps have ended, name the first one that must run again: chrono-flow run resume {} --from STEP",
+            run.id
+        )),
         Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
         None if ledger.level() < OCCURRENCES => None,
         None if run.state.is_failure() && ledger.is_open_at(run.job_id, run.scheduled_at) => Some(" A repair has begun.".to_owned()),
@@ -245,6 +249,10 @@ pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) 
     if let (1, [run], [work], [(_, failures)]) = (*count, &letter.runs[..], &letter.occurrences[..], &runs[..]) {
         letter.title = title_of_work(*event, run, work).unwrap_or(letter.title);
         letter.text = without_terminal_codes(&work.text(about_one(*event, run, *failures)));
+        // The page of an idle run, or of the root's, would not explain a deadline.
+        if work.deadline.is_some() && !run.state.is_failure() {
+            letter.link = background.public_url.map(|url| format!("{}/ui/jobs/{}", url.trim_end_matches('/'), run.job_id));
+        }
     } else if *count > 1 {
         letter.text = without_terminal_codes(&listed(lines, *count));
         if letter.occurrences.iter().any(|work| work.result == OccurrenceResult::Unknown) {

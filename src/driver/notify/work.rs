@@ -76,7 +76,7 @@ impl Work {
             not_done,
             deadline: judged.map(|judged| judged.day.deadline),
             remark: detail.remark.clone(),
-            facts: judged.map_or(facts, |judged| deadlines::in_words(judged, clock)),
+            facts: judged.map_or(facts, |judged| deadlines::in_words(ledger, judged, clock)),
             reminder: reminder(detail, clock).unwrap_or_default(),
         }
     }

@@ -75,7 +75,7 @@ impl Reader<'_> {
             let mut newest = self.page(&query).await?.occurrences;
             // A backup names its open runs. So a lost flow behind a success is from an earlier restore, which has told it.
             if self.ledger.restored().is_some() {
-                newest.truncate(newest.iter().take_while(|it| it.result != OccurrenceResult::Done).count());
+                newest.truncate(newest.iter().take_while(|it| !it.verdict().is_success()).count());
             }
             times.extend(newest.iter().filter(|it| it.cause == Some(Cause::NoRecord)).map(|it| (root, it.due_at)));
         }

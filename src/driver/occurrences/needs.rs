@@ -23,8 +23,10 @@ const POLL: Duration = Duration::from_millis(100);
 const AGAIN: Duration = Duration::from_secs(1);
 /// A run that the ledger can answer for must not wait long behind one that asks the database.
 const HISTORY_WAIT: Duration = Duration::from_secs(1);
-/// The search passes over at most this many times that `overlap` has skipped.
-const PASSED_MAX: usize = 1_000;
+/// The search passes over at most this many times that were idle, or that `overlap` has skipped: a day of seconds.
+const PASSED_MAX: usize = 90_000;
+/// Only this many of them may need the history: a day of minutes.
+const READ_MAX: usize = 1_500;
 const RUNS_PER_ENTRY_MAX: usize = 1_000;
 /// The period of a daily job, also when the clocks change.
 const DAILY_MS: RangeInclusive<i64> = 23 * 3_600_000..=25 * 3_600_000;
@@ -115,9 +117,13 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
     let Some(root) = reader.ledger.job(reader.ledger.root_of(job)) else { return awaited };
     let agenda = agenda(&reader.ledger, &root);
     let mut is_bounded = false;
+    let mut reads = 0..READ_MAX;
     for _ in 0..PASSED_MAX {
         let Some(mut due) = agenda.newest_run(time).filter(|due| !is_bounded || Some(origin(*due)) > previous) else { break };
         let is_edited = origin(due).min(due.at) <= edited_at(&reader.ledger, &root);
+        if (is_edited || reader.ledger.needed().result(job, due.at).is_none()) && reads.next().is_none() {
+            break;
+        }
         if is_edited && due.moved_from.is_some() && !was_moved(reader, &root, due).await {
             due = Due { at: origin(due), moved_from: None };
         }
@@ -142,6 +148,7 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         }
         match awaited.verdict {
             Some(verdict) if verdict.result == OccurrenceResult::Excused && verdict.concern() == Concern::GaveWay => is_bounded = true,
+            Some(verdict) if verdict.is_idle() && !reader.ledger.is_open_at(job, due.at) => is_bounded = true,
             // The calendar was different at that time.
             Some(verdict) if verdict.cause == Some(Cause::Calendar) => {}
             _ => break,
@@ -199,7 +206,7 @@ async fn between(reader: &mut Reader<'_>, job: JobId, first: UnixMs, last: UnixM
         return Vec::new();
     }
     let query =
-        OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: PASSED_MAX, ..OccurrenceQuery::default() };
+        OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: READ_MAX, ..OccurrenceQuery::default() };
     let Ok(Ok(page)) = tokio::time::timeout(HISTORY_WAIT, reader.page(&query)).await else {
         reader.is_from_ledger = true;
         return Vec::new();

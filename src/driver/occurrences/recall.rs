@@ -13,6 +13,7 @@ use chrono_flow_model::{Concern, JobHealth, JobId, Run, RunState, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::RunFilter;
 
+use super::list::IDLE_PAGES_MAX;
 use super::reader::Reader;
 
 const POLL: Duration = Duration::from_millis(250);
@@ -92,9 +93,18 @@ impl Reader<'_> {
         for job in jobs {
             // A flow that is done also ends the trouble of the steps that it did not need.
             let done = self.newest_done(self.ledger.root_of(job), None).await?.map(|it| it.due_at);
-            let query =
+            let mut query =
                 OccurrenceQuery { job: Some(job), since: done.map(|due| due + 1), limit: OCCURRENCES_MAX, ..OccurrenceQuery::default() };
-            let health = JobHealth::after(self.page(&query).await?.occurrences.iter().rev());
+            let mut since_done = Vec::new();
+            for _ in 0..IDLE_PAGES_MAX {
+                let page = self.page(&query).await?;
+                query.after = page.next.filter(|_| page.occurrences.iter().any(|it| it.verdict().is_idle()));
+                since_done.extend(page.occurrences);
+                if query.after.is_none() {
+                    break;
+                }
+            }
+            let health = JobHealth::after(since_done.iter().rev());
             // At level 6, a backfill ends no trouble.
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);
             found.extend(Some(health).filter(|it| it.newest().is_some()).or(repaired).map(|health| (job, health)));

@@ -8,7 +8,7 @@ use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_ledger::{Command, FlowCommand, Ledger};
 use chrono_flow_model::level::FLOWS;
-use chrono_flow_model::{JobId, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{JobId, Run, RunState, UnixMs, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 /// The pause between checks for changed jobs, and the one after a failure.
@@ -60,12 +60,16 @@ async fn supply(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn is_success(run: &Run) -> bool {
+    Verdict::of_try(run.state, run.reason, true).is_success()
+}
+
 /// The end of the last success of a job in the database.
 async fn recorded(inner: &EngineState, job: JobId) -> anyhow::Result<Option<UnixMs>> {
     let mut until = None;
     loop {
         match inner.store.last_whole_run(job, vec![RunState::Succeeded], until).await? {
-            Some(run) if run.reason == Some(Reason::RolledBack) => until = Some(run.scheduled_at),
+            Some(run) if !is_success(&run) => until = Some(run.scheduled_at),
             found => return Ok(found.and_then(|run| run.finished_at)),
         }
     }
@@ -75,9 +79,7 @@ async fn recorded(inner: &EngineState, job: JobId) -> anyhow::Result<Option<Unix
 fn unrecorded(ledger: &Ledger, jobs: Vec<JobId>) -> Vec<(JobId, Option<UnixMs>)> {
     let mut found: BTreeMap<JobId, Option<UnixMs>> = jobs.into_iter().map(|job| (job, None)).collect();
     let counts = |run: &Run| !run.is_part() && !ledger.is_part(run.id) && !run.is_backfill() && ledger.backfill_of(run.id).is_none();
-    for (_, run) in
-        ledger.unrecorded().filter(|(_, run)| run.state == RunState::Succeeded && run.reason != Some(Reason::RolledBack) && counts(run))
-    {
+    for (_, run) in ledger.unrecorded().filter(|(_, run)| is_success(run) && counts(run)) {
         found.entry(run.job_id).and_modify(|at| *at = run.finished_at.max(*at));
     }
     found.into_iter().collect()

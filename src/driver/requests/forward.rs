@@ -161,7 +161,7 @@ impl EngineHandle {
                     | Join { .. }
                     | Resume { .. }
                     | Command::Flow(FlowCommand::Start { .. } | FlowCommand::Resume { .. })
-                    | Command::Occurrence(OccurrenceCommand::Repair(_))
+                    | Command::Occurrence(OccurrenceCommand::Repair(_) | OccurrenceCommand::CancelFlow { .. })
             ) || matches!(command, Command::Calendar(command) if command.request().is_some())
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

@@ -51,8 +51,8 @@ impl OccurrencesApi for EngineHandle {
 
     async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
         let find = |ledger: &Ledger| {
-            let kept = ledger.kept_flows().filter(|(_, flow)| flow.members.len() > 1 && flow.state() == RunState::Failed);
-            let mut times = Vec::from_iter(kept.map(|(_, flow)| (flow.job(), flow.scheduled_at)));
+            let kept = ledger.resumable_flows().filter(|flow| flow.members.len() > 1 && flow.state() == RunState::Failed);
+            let mut times = Vec::from_iter(kept.map(|flow| (flow.job(), flow.scheduled_at)));
             // Only the health knows the flows of a lost ledger.
             for (root, health) in ledger.health().iter().filter(|(_, health)| health.newest().is_some_and(|it| it.verdict.step > 0)) {
                 times.extend(health.left().map(|left| (root, left.last)));
@@ -103,6 +103,7 @@ impl OccurrencesApi for EngineHandle {
                 paused: Vec::new(),
                 reused: Vec::new(),
                 defaulted: Vec::new(),
+                undone_by: Vec::new(),
             });
         }
 
@@ -117,7 +118,7 @@ impl OccurrencesApi for EngineHandle {
     }
 
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
-        let RepairPlan { run, flow: flow_id, root, command, stale, paused, reused, defaulted, .. } = plan;
+        let RepairPlan { run, flow: flow_id, root, command, stale, paused, reused, defaulted, undone_by, .. } = plan;
         if let Some(repair) = command {
             let step = names(&self.inner.shared.current(), repair.action.job()).pop().unwrap_or_default();
             let (action, extent) = match &repair.action {
@@ -142,7 +143,7 @@ impl OccurrencesApi for EngineHandle {
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };
-        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted })
+        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted, undone_by })
     }
 }
 

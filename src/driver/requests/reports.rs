@@ -230,7 +230,7 @@ fn values_command<'a>(ends: impl IntoIterator<Item = &'a mut Closing>, reported:
         match reported.get(run).filter(|_| outcome.state == RunState::Succeeded) {
             Some(values) if values::are_valid(values) => runs.push((*run, *epoch, values.clone())),
             Some(_) => {
-                outcome.state = RunState::Failed;
+                (outcome.state, outcome.reason) = (RunState::Failed, None);
                 outcome.error = Some(values::refusal("the worker has reported values that are too large or malformed"));
             }
             None => {}

@@ -7,6 +7,7 @@ use foldhash::{HashMap, HashSet};
 
 use crate::volatile::timeline::Timeline;
 use chrono_flow_ledger::{Effect, Ledger};
+use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::runs::ending;
 
 use chrono_flow_model::{JobId, Membership, Occurrence, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
@@ -51,6 +52,10 @@ fn seconds(at: UnixMs) -> u32 {
 
 impl State {
     fn note(&mut self, ledger: &Ledger, run: &Run) {
+        // A poll must not cause a search through all its idle runs each time.
+        if (run.is_idle() || run.reason == Some(Reason::Upstream)) && !is_repair(run) {
+            return;
+        }
         let has_edges = ledger.children_of(run.job_id).next().is_some() || ledger.parents_of(run.job_id).next().is_some();
         if has_edges || run.flow.is_some() || run.is_backfill() {
             for job in [run.job_id, ledger.root_of(run.job_id)] {

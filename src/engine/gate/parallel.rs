@@ -33,11 +33,11 @@ pub fn is_behind_parts(ledger: &Ledger, run: &OpenRun) -> bool {
         && ledger.open_runs_of(run.job).filter(|other| ledger.is_part(other.id)).count() >= limit
 }
 
-/// Applies `overlap` to such a run. A repair is never skipped or replaced, and does neither to others (PROTOCOL J5, K4).
+/// Applies `overlap` to such a run.
 pub fn clash(ledger: &Ledger, run: &OpenRun) -> Clash {
-    let mut rivals = ledger.open_runs_of(run.job).filter(|other| ledger.is_spread(other.id) && !is_repair(ledger, other));
+    let mut rivals = ledger.open_runs_of(run.job).filter(|other| ledger.is_spread(other.id) && !always_waits(ledger, other));
     match ledger.packed_job(run.job).map(|job| job.head().overlap) {
-        _ if is_repair(ledger, run) => Clash::Wait,
+        _ if always_waits(ledger, run) => Clash::Wait,
         Some(Overlap::Skip) => rivals.next().map_or(Clash::Wait, |_| Clash::Skip),
         Some(Overlap::Replace) => {
             let earlier = rivals.find(|other| other.scheduled_at <= run.scheduled_at && !is_cancelled(ledger, other));
@@ -47,8 +47,10 @@ pub fn clash(ledger: &Ledger, run: &OpenRun) -> Clash {
     }
 }
 
-fn is_repair(ledger: &Ledger, run: &OpenRun) -> bool {
+/// A repair or a final step is never skipped or replaced, and does neither to others (PROTOCOL I10, J5, K4).
+fn always_waits(ledger: &Ledger, run: &OpenRun) -> bool {
     run.trigger == Trigger::Repeat
+        || ledger.is_final_run(run.id)
         || ledger.backfill_of(run.id).is_some()
         || ledger.membership(run.id).is_some_and(|place| place.resumes > 0)
 }

@@ -123,7 +123,7 @@ impl<'a> Pass<'a> {
         // Most runs of a long line don't come this far, so their jobs are not parsed.
         let Some(demand) = self.demand(run) else { return Break(Ruling::Wait) };
         let supply = self.supply(&demand);
-        self.check_forgotten_worker(&demand, supply)?;
+        self.check_forgotten_worker(run, supply)?;
         self.check_locks(run, waited, &demand, supply)?;
         self.check_deadline(run, waited, &demand, supply)?;
         Continue((demand, supply))
@@ -184,8 +184,8 @@ impl<'a> Pass<'a> {
         if self.places.is_full(locks) && !self.places.may_reserve(locks) { Break(self.wait_for_locks(run, waited)) } else { Continue(()) }
     }
 
-    fn check_forgotten_worker(&self, demand: &Demand, supply: Supply) -> Check {
-        let Some(worker) = demand.worker.filter(|_| supply == Supply::Nobody) else { return Continue(()) };
+    fn check_forgotten_worker(&self, run: &OpenRun, supply: Supply) -> Check {
+        let Some(worker) = self.ledger.bound_to(run.id).filter(|_| supply == Supply::Nobody) else { return Continue(()) };
         let session = self.ledger.sessions().chain(self.ledger.ended_sessions()).find(|session| session.worker == *worker);
         let why = match (self.ledger.stay_of(worker), session) {
             (Stay::Temporary, session) if session.is_none_or(|session| session.ended_at.is_some()) => "has left",
@@ -231,7 +231,8 @@ impl<'a> Pass<'a> {
             return Continue(());
         }
         let (reason, cause) = self.why_late(demand, supply, waited_ms);
-        Break(Ruling::Skip(reason, cause))
+        let pin = if self.ledger.pinned_to(run).is_some() { " (`same_worker`: a repair from the root chooses another one)" } else { "" };
+        Break(Ruling::Skip(reason, cause + pin))
     }
 
     // ---- runs that have passed
@@ -256,7 +257,9 @@ impl<'a> Pass<'a> {
         let limits = backfill.map(|id| &*self.slot_limits.entry(id).or_insert_with(|| slot_limits(ledger, coming, self.fleet, id, now)));
         let has_slot = |health: &Health| limits.is_none_or(|limits| Some(&health.outstanding) < limits.get(&health.session.id));
         let has_locks = |health: &Health| self.places.have_room(demand.locks, &health.session.worker);
-        let session = self.fleet.choose_among(&demand.spec, |health| demand.fits(health) && has_slot(health) && has_locks(health))?;
+        let is_candidate = |health: &Health| demand.fits(health) && has_slot(health) && has_locks(health);
+        let other = self.fleet.choose_other(&demand.spec, ledger.failed_on(run.id), is_candidate);
+        let session = other.or_else(|| self.fleet.choose_among(&demand.spec, is_candidate))?;
 
         self.places.take(demand.locks, &ledger.session(session)?.worker);
         if let Some(Some(room)) = self.room_for_parts.get_mut(&run.job) {
@@ -285,7 +288,7 @@ impl<'a> Pass<'a> {
             _ => FLOWS,
         };
         let is_for_each_worker = ledger.fan_out_of(run).is_some_and(|fan_out| fan_out.shards.is_none());
-        Some(Demand { spec, locks: ledger.locks_for(run), worker: ledger.bound_to(run.id), level, is_for_each_worker })
+        Some(Demand { spec, locks: ledger.locks_for(run), worker: ledger.only_worker(run), level, is_for_each_worker })
     }
 
     fn supply(&self, demand: &Demand) -> Supply {
@@ -304,8 +307,10 @@ impl<'a> Pass<'a> {
         if waited_ms <= i64::from(spec.start_deadline_s) * 1000 {
             return false;
         }
+        // A flow waits for the end of a drain, because its files are still there.
+        let is_gone = demand.worker.is_some_and(|worker| !self.ledger.is_drained(worker));
         !may_start_late(self.ledger, run, spec, waited_ms, self.now)
-            || supply == Supply::Nobody && (demand.is_for_each_worker || self.is_one_too_many(run, spec.queue_max))
+            || supply == Supply::Nobody && (demand.is_for_each_worker || is_gone || self.is_one_too_many(run, spec.queue_max))
     }
 
     fn why_late(&self, demand: &Demand, supply: Supply, waited_ms: i64) -> (Reason, String) {
@@ -317,6 +322,7 @@ impl<'a> Pass<'a> {
         let cause = match self.fleet.sessions.values().find(|health| health.session.worker == *worker) {
             Some(health) if health.level < FLOWS => format!("the version of the worker {worker} was too old for fan-outs"),
             Some(health) if health.level < level_of(&demand.spec) => format!("the version of the worker {worker} was too old for this job"),
+            _ if self.ledger.is_drained(worker) => format!("the worker {worker} was drained for {s} s"),
             _ => format!("the worker {worker} was away, or could not take this job, for {s} s"),
         };
         (Reason::NoWorker, cause)

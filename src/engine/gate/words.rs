@@ -20,7 +20,7 @@ pub fn lock_infos(ledger: &Ledger, now: UnixMs) -> Vec<LockInfo> {
         run_id: Some(run.id),
         job_id: Some(run.job),
         job_name: run.job(ledger).map(|job| job.head().name.to_owned()),
-        worker_id: ledger.worker_of(run).or(ledger.bound_to(run.id)).cloned(),
+        worker_id: ledger.worker_of(run).or(ledger.only_worker(run)).cloned(),
         priority: ledger.ties(run.job).map_or(0, |ties| ties.priority),
         since: if run.assigned.is_some() { run.start_at } else { ledger.waits_since(run) },
     };
@@ -114,6 +114,7 @@ fn needed_occurrence(ledger: &Ledger, run: &OpenRun, job: JobId) -> String {
     let Some(due) = awaited.due else { return ", but that job has no due time at or before that of this run".into() };
     // A repair opens an occurrence again.
     match if ledger.is_open_at(job, due) { Some(Verdict::OPEN) } else { awaited.verdict } {
+        Some(verdict) if verdict.is_idle() => format!(", which has had nothing to do since {due}"),
         Some(verdict) => format!(" due at {due}, whose result is `{}`", verdict.result.name()),
         None => format!(" due at {due}, of which no run is known"),
     }
@@ -141,7 +142,11 @@ fn for_locks(ledger: &Ledger, run: &OpenRun) -> Option<Wait> {
 
 fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
     let version = new_feature(ledger, run).map(|it| format!(", and {it}")).unwrap_or_default();
-    match ledger.bound_to(run.id) {
+    match ledger.only_worker(run) {
+        Some(worker) if ledger.pinned_to(run).is_some() => {
+            let drain = if ledger.is_drained(worker) { ", which is drained" } else { "" };
+            wait(WaitKind::OwnWorker, format!("the worker {worker} (`same_worker`){drain}"))
+        }
         Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}{version}")),
         None if ledger.backfill_of(run.id).is_some() => {
             wait(WaitKind::Worker, "a slot that live runs don't need while it runs, at a matching worker of this version")
@@ -169,7 +174,7 @@ fn full_lock(ledger: &Ledger, run: &OpenRun, name: &str) -> Option<String> {
     if max == 0 {
         return Some(format!("the lock `{name}`, whose `max` is 0"));
     }
-    let worker = ledger.bound_to(run.id).filter(|_| per == Per::Worker);
+    let worker = ledger.only_worker(run).filter(|_| per == Per::Worker);
     let holders: Vec<_> = ledger.holders(name).filter(|holder| worker.is_none() || ledger.worker_of(holder) == worker).collect();
     let names: BTreeSet<String> = holders.iter().filter_map(|it| Some(ledger.name_for(run.job, it.job(ledger)?.head().name))).collect();
     let more = if names.len() > NAMED_MAX { " and others" } else { "" };

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_ledger::{End, Group, Ledger, Member};
 use chrono_flow_model::runs::flow::flow_result;
-use chrono_flow_model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
+use chrono_flow_model::runs::verdict::Idleness;
+use chrono_flow_model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Stage, Step, StepEdge, Trigger, UnixMs, Verdict};
 
 /// The runs of a flow that are open or not recorded yet.
 pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
@@ -128,7 +129,12 @@ fn steps_of_rows(count: u32, rows: &HashMap<RunId, &Run>) -> Vec<Step> {
 fn result_of_rows(steps: &[Step]) -> RunState {
     let holds = |edge: &StepEdge| steps.get(edge.step as usize).and_then(|parent| parent.state).is_some_and(|end| edge.on.holds(end));
     // A late outcome corrects the row of a parent, but its children have still not run (PROTOCOL F3).
-    let end = |step: &Step| Some((step.state?, step.run.as_ref()?.reason.filter(|_| !step.after.iter().all(holds))));
+    let mut idleness = Idleness::default();
+    let end = |step: &Step| {
+        let run = step.run.as_ref()?;
+        let is_left_out = idleness.leaves_out(Verdict::of_run(run), &step.after) || Stage::of(&step.after).is_final();
+        Some((step.state?, run.reason.filter(|_| is_left_out || !step.after.iter().all(holds))))
+    };
     steps.iter().map(end).collect::<Option<Vec<_>>>().map_or(RunState::Lost, flow_result)
 }
 
@@ -137,8 +143,11 @@ fn slowest_path(steps: &[Step]) -> Vec<u32> {
     let end = |number: u32| Some((steps.get(number as usize)?.run.as_ref()?.finished_at.unwrap_or(UnixMs::MAX), number));
     let has_run = |step: &Step| step.run.as_ref().is_some_and(|run| run.started_at.is_some() || !run.state.is_final());
     let last = steps.iter().zip(0..).filter(|(step, _)| has_run(step)).filter_map(|(_, number)| end(number)).max();
-    let parent =
-        |&(_, own): &(UnixMs, u32)| steps[own as usize].after.iter().filter(|it| it.step < own).filter_map(|it| end(it.step)).max();
+    let is_awaited = |own: u32, other: u32| {
+        let (after, earlier) = (&steps[own as usize].after, &steps[other as usize]);
+        after.iter().any(|edge| edge.step == other) || Stage::of(&earlier.after) < Stage::of(after) && has_run(earlier)
+    };
+    let parent = |&(_, own): &(UnixMs, u32)| (0..own).filter(|other| is_awaited(own, *other)).filter_map(end).max();
     let mut path: Vec<u32> = std::iter::successors(last, parent).map(|(_, number)| number).collect();
     path.reverse();
     path

@@ -2,7 +2,7 @@
 
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::runs::flow::{Flow, Part, Step};
-use chrono_flow_model::{JobId, JobSpec, On, Reason, Run, RunState};
+use chrono_flow_model::{JobId, JobSpec, On, Reason, Run, RunState, Stage};
 
 use super::facts::Facts;
 
@@ -103,7 +103,10 @@ pub fn explain_absent_step(facts: &Facts, explanation: &mut Explanation, job: Jo
     let is_open = |step: &&Step| step.state.is_none_or(|state| !state.is_final());
     explanation.answer = match (&of_root.run, step) {
         (_, Some((flow, step))) if step.state.is_none() => {
-            let open = step.after.iter().filter_map(|edge| flow.steps.get(edge.step as usize)).filter(is_open);
+            let is_awaited = |(other, number): &(&Step, u32)| {
+                step.after.iter().any(|edge| edge.step == *number) || Stage::of(&other.after) < Stage::of(&step.after)
+            };
+            let open = flow.steps.iter().zip(0..).filter(is_awaited).map(|(other, _)| other).filter(is_open);
             format!("Its turn has not come: it waits for {}.", listed(open.map(name)))
         }
         (None, _) if facts.at > facts.now => format!("It will run only if its root `{root}` runs at that time."),

@@ -32,8 +32,15 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     // The flow that counts knows best which work is left.
     let counting = facts.backfilled_flow.as_ref().filter(|flow| facts.occurrence().is_some_and(|it| it.flow_id == Some(flow.id)));
     let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
-    if let Some((_, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
-        explanation.advice.push(format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id));
+    if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
+        explanation.advice.push(if flow.has_run_final_step() {
+            format!(
+                "A final step may have undone earlier steps. Name the first to repeat: `chrono-flow run resume {} --from STEP`.",
+                run.id
+            )
+        } else {
+            format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id)
+        });
     } else if can_repair {
         let culprit = facts.occurrences.first().and_then(|root| root.step.as_ref()?.job_name.as_deref());
         let from = culprit.map_or(String::new(), |name| format!(" --from {}", operand(name)));

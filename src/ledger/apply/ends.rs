@@ -133,8 +133,10 @@ impl Ledger {
         let next = self.next_attempt(run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
         let is_adopted = self.is_adopted(run.id);
-        if matches!(next, Next::Quarantine) {
-            outcome.reason = Some(Reason::Quarantined);
+        match &next {
+            Next::Quarantine => outcome.reason = Some(Reason::Quarantined),
+            Next::Attempt(next) => self.note_failed_worker(run, next.id),
+            Next::Nothing => {}
         }
         self.end(turn, run, &outcome);
         if let Next::Attempt(next) = next {
@@ -170,16 +172,21 @@ impl Ledger {
         if row.state == RunState::Succeeded && self.level() >= OCCURRENCES && self.flows.is_rolled_back(&row) {
             row.reason = Some(Reason::RolledBack);
         }
+        let step = row.is_idle().then(|| self.member_of_row(&row)).flatten().filter(|(id, _)| id.step.is_none());
+        if step.is_some_and(|(id, step)| self.flows.owes_work(id.flow, step as u32, row.job_id)) {
+            (row.state, row.reason) = (RunState::Failed, Some(Reason::WorkGone));
+        }
         if row.state == RunState::Succeeded && row.reason != Some(Reason::RolledBack) {
             let member = self.take_late_success(turn, at, &row);
-            if member.is_none() && self.is_of_schedule(&row) {
+            if member.is_none() && self.is_of_schedule(&row) && !row.is_idle() {
                 self.cover_lone(turn, row.job_id, row.scheduled_at);
             }
             // The row of a recorded retry or step comes without its backfill.
             let is_within = |it: &Backfill| (it.from..it.until).contains(&row.scheduled_at) && row.started_at >= Some(it.created_at);
             let has_job = |it: &Backfill| it.job_id == row.job_id || self.later_steps(it.job_id).contains(&row.job_id);
             let is_backfill = row.is_backfill() || self.backfills().any(|it| is_within(it) && has_job(it)) && !self.is_of_schedule(&row);
-            if self.ties(row.job_id).is_none_or(|ties| ties.fan_out.is_none()) && row.trigger != Trigger::FanOut && !is_backfill {
+            let is_whole = self.ties(row.job_id).is_none_or(|ties| ties.fan_out.is_none()) && row.trigger != Trigger::FanOut;
+            if is_whole && !is_backfill && !row.is_idle() {
                 self.note_success(turn, row.job_id, row.finished_at.unwrap_or(at));
             }
         }

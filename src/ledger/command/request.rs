@@ -55,4 +55,10 @@ pub enum Unfit {
     ParentNotDone,
     /// The parts of this step that have succeeded had other values than later steps would get.
     ValuesChanged(JobId),
+    /// A step would follow a final one. With the other job of that edge.
+    AfterFinalStep(JobId),
+    /// A final step would follow a job that is no root. With the other job of that edge.
+    FinalStepOfStep(JobId),
+    /// This final step has run, and the resume names no step to begin with.
+    FinalStepRan(JobId),
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::{JobId, Reason, Revision, RunId, RunState, StepEdge, UnixMs, Values, WorkerId};
+use chrono_flow_model::{JobId, Reason, Revision, RunId, RunState, Stage, StepEdge, UnixMs, Values, WorkerId};
 
 /// The approximate size of a member in memory, without its texts and edges.
 const MEMBER_BYTES: usize = 250;
@@ -17,7 +17,7 @@ pub(crate) struct Broken(pub &'static str);
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Group {
     pub scheduled_at: UnixMs,
-    /// Steps come after their parents. Parts are in the order of shards, or of the names of workers.
+    /// Steps come after their parents, and in the order of their stages. Parts are in the order of shards, or of the names of workers.
     pub members: Vec<Arc<Member>>,
     /// The maximum number of open members.
     pub window: Option<u32>,
@@ -90,6 +90,10 @@ impl Group {
 impl Member {
     pub fn open_run(&self) -> Option<RunId> {
         self.run.filter(|_| self.end.is_none())
+    }
+
+    pub fn stage(&self) -> Stage {
+        Stage::of(&self.after)
     }
 
     pub fn has_succeeded(&self) -> bool {

@@ -12,5 +12,6 @@ mod turns;
 
 pub(crate) use group::Broken;
 pub use group::{End, Group, Member};
-pub(crate) use round::{Round, RoundKind, Unreplaced};
+pub(crate) use round::{Finals, Round, RoundKind, Unreplaced};
 pub(crate) use state::{FlowState, GroupId, Seat, derived_id};
+pub(crate) use turns::Obstacle;

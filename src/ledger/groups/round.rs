@@ -28,6 +28,8 @@ pub(crate) struct Round {
     /// The flow came from the history for this round.
     pub is_recalled: bool,
     pub finals: Finals,
+    /// Somebody has asked to cancel it. Only set in a flow with final steps.
+    pub is_cancelled: bool,
 
     // These stay for later rounds. See `PastFlow`.
     pub is_scheduled: bool,

@@ -1,10 +1,21 @@
-//! The rules by which the members of a group get their turn (PROTOCOL I1, I3).
+//! The rules by which the members of a group get their turn (PROTOCOL I1, I3, I10, I11).
+
+use std::sync::Arc;
 
 use chrono_flow_model::runs::flow::is_failed_part;
+use chrono_flow_model::runs::verdict::Idleness;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Reason, RunId, RunState, StepEdge};
+use chrono_flow_model::{Reason, RunId, RunState, Stage, StepEdge, Verdict};
 
 use super::group::{Group, Member};
+
+/// The reason why the steps before it keep a step from running.
+pub(crate) enum Obstacle<'a> {
+    /// This parent has not ended as its edge demands.
+    Parent(&'a Member, RunState),
+    Idle,
+    NoFailure,
+}
 
 impl Group {
     /// After more than `failures_max` failures, no further part starts.
@@ -25,7 +36,7 @@ impl Group {
         window.map_or(usize::MAX, |window| (window.max(1) as usize).saturating_sub(open))
     }
 
-    /// The next pending member whose ancestors have all ended.
+    /// The next pending member whose ancestors and earlier stages have all ended.
     ///
     /// `over` is the state of one pass: for each member so far, whether it and its ancestors have ended. After a resume, a step can have
     /// ended before its parents.
@@ -34,7 +45,8 @@ impl Group {
             let is_over = |edge: &StepEdge| over.get(edge.step as usize) != Some(&false);
             let is_free =
                 member.after.iter().all(is_over) || mutation::is(Mutation::ReleasesAtFirstParent) && member.after.iter().any(is_over);
-            if is_free && member.run.is_none() {
+            let is_last = !over[..self.before(member.stage()).len()].contains(&false) || mutation::is(Mutation::FinalStepTooEarly);
+            if is_free && is_last && member.run.is_none() {
                 return Some(over.len());
             }
             over.push(is_free && member.end.is_some());
@@ -42,13 +54,33 @@ impl Group {
         None
     }
 
-    /// The first parent that has not ended as its edge demands, with its end.
-    pub(crate) fn broken_edge(&self, member: &Member) -> Option<(&Member, RunState)> {
+    /// The steps of the earlier stages.
+    pub(crate) fn before(&self, stage: Stage) -> &[Arc<Member>] {
+        &self.members[..self.members.iter().take_while(|member| member.stage() < stage).count()]
+    }
+
+    pub(crate) fn obstacle(&self, member: &Member) -> Option<Obstacle<'_>> {
+        if member.stage() == Stage::AfterFailure {
+            let steps = Verdict::of_steps(self.before(member.stage()).iter().map(|step| (step.verdict(), &step.after[..])));
+            return (!Verdict::calls_for_roll_back(&steps)).then_some(Obstacle::NoFailure);
+        }
+        if self.is_after_idle(member) {
+            return Some(Obstacle::Idle);
+        }
         member.after.iter().find_map(|edge| {
             let parent = self.members.get(edge.step as usize)?;
             let end = parent.end?.state;
-            (!edge.on.holds(end)).then_some((&**parent, end))
+            (!edge.on.holds(end)).then_some(Obstacle::Parent(parent, end))
         })
+    }
+
+    fn is_after_idle(&self, member: &Member) -> bool {
+        let Some(last_parent) = member.after.iter().map(|edge| edge.step as usize).max() else { return false };
+        let mut idleness = Idleness::default();
+        for step in self.members.iter().take(last_parent + 1) {
+            idleness.leaves_out(step.verdict(), &step.after);
+        }
+        idleness.leaves_out(Verdict::OPEN, &member.after)
     }
 
     pub(crate) fn has_all_ended(&self) -> bool {
@@ -59,6 +91,6 @@ impl Group {
 impl Member {
     /// Whether the edges of a skipped step hold now, because its parent was repeated alone.
     pub(crate) fn is_set_free(&self, flow: &Group) -> bool {
-        flow.stop.is_none() && flow.broken_edge(self).is_none()
+        flow.stop.is_none() && !self.stage().is_final() && flow.obstacle(self).is_none()
     }
 }

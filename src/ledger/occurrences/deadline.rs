@@ -115,10 +115,19 @@ impl Watch {
         self.day.is_some_and(|day| day.since < self.known_since)
     }
 
+    fn results_of(&self, day: Day) -> impl Iterator<Item = DueWork> {
+        let due = self.results.iter().filter(move |it| it.times.first < day.deadline && it.times.last >= day.since);
+        due.filter(move |it| self.made_up != Some((day.since, it.times.last))).copied()
+    }
+
+    /// Whether the job has looked for work on this day, and has done none.
+    pub(crate) fn lacks_input(&self, day: Day) -> bool {
+        self.results_of(day).any(|it| it.verdict.is_idle()) && self.results_of(day).all(|it| it.done_at().is_none())
+    }
+
     /// The work that decides a day. None if nothing was due.
     pub(crate) fn deciding(&self, day: Day, open: impl Iterator<Item = DueWork>) -> Option<DueWork> {
-        let ended = self.results.iter().copied().filter(|it| self.made_up != Some((day.since, it.times.last)));
-        let of_day = ended.chain(open).filter(|it| it.times.first < day.deadline && it.times.last >= day.since);
+        let of_day = self.results_of(day).chain(open.filter(|it| day.contains(it.times.last)));
         // A repair goes before the skipped times among which it lies, and open work before its earlier result.
         of_day.max_by_key(|it| (it.is_decisive(), it.due_in(day), it.times.count == 1))
     }

@@ -85,10 +85,15 @@ impl Healths {
 
     /// Returns the trouble that this success has ended.
     pub(crate) fn succeed(&mut self, job: JobId, due: UnixMs, is_partial: bool) -> Option<Arc<JobHealth>> {
+        self.change(job, |health| health.succeed(due, is_partial))
+    }
+
+    /// Changes the health of a job in trouble. Returns it if the trouble is over.
+    pub(crate) fn change(&mut self, job: JobId, change: impl FnOnce(&mut JobHealth)) -> Option<Arc<JobHealth>> {
         // Looks first, because a write copies a part of the map.
         self.of(job)?;
         let health = Arc::make_mut(self.jobs.get_mut(&job)?);
-        health.succeed(due, is_partial);
+        change(health);
         if health.newest().is_some() { None } else { self.jobs.remove(&job) }
     }
 

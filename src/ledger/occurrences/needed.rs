@@ -8,6 +8,8 @@ use chrono_flow_model::{JobId, RunId, Times, UnixMs, Verdict};
 
 /// A needed job keeps this many results, so that runs go on while the database is away.
 const RESULTS_MAX: usize = 32;
+/// Idle results in a row are kept as one if they are this close. Otherwise a poll would soon push out its last real result.
+const IDLE_GAP_MS_MAX: i64 = 3_600_000;
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Needed {
@@ -51,9 +53,14 @@ impl Needed {
         self.results.get(&job).into_iter().flatten().map(|(_, run, verdict)| (*run, *verdict))
     }
 
-    pub(crate) fn note(&mut self, job: JobId, times: Times, run: RunId, verdict: Verdict) {
+    pub(crate) fn note(&mut self, job: JobId, mut times: Times, run: RunId, verdict: Verdict) {
         let results = self.results.entry(job).or_default();
         results.retain(|(known, ..)| *known != times);
+        let newest = results.iter().map(|(known, ..)| known.last).max();
+        let is_before = |known: &Times| Some(known.last) == newest && (1..=IDLE_GAP_MS_MAX).contains(&times.first.since(known.last));
+        if let Some((known, ..)) = results.pop_if(|(known, _, its)| verdict.is_idle() && *its == verdict && is_before(known)) {
+            times = Times { first: known.first, count: known.count.saturating_add(times.count), ..times };
+        }
         results.push((times, run, verdict));
         if results.len() > RESULTS_MAX {
             results.remove(0);

@@ -19,6 +19,25 @@ pub enum On {
     Failure,
     /// It has ended in any way, or was skipped.
     Done,
+    /// For a root: all ordinary steps have ended, and the flow has failed or is incomplete.
+    FlowFailure,
+    /// For a root: all other steps have ended, in any way.
+    FlowEnd,
+}
+
+/// The steps of a flow run in these stages. Those after the first are its final steps (PROTOCOL I10).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum Stage {
+    #[default]
+    Ordinary,
+    AfterFailure,
+    AtEnd,
+}
+
+impl Stage {
+    pub fn is_final(self) -> bool {
+        self != Stage::Ordinary
+    }
 }
 
 impl On {
@@ -29,7 +48,22 @@ impl On {
             On::Success => "success",
             On::Failure => "failure",
             On::Done => "done",
+            On::FlowFailure => "flow_failure",
+            On::FlowEnd => "flow_end",
         }
+    }
+
+    pub fn stage(self) -> Stage {
+        match self {
+            On::Success | On::Failure | On::Done => Stage::Ordinary,
+            On::FlowFailure => Stage::AfterFailure,
+            On::FlowEnd => Stage::AtEnd,
+        }
+    }
+
+    /// Whether a step with this edge never runs in a flow that goes well.
+    pub fn is_for_failure(self) -> bool {
+        matches!(self, On::Failure | On::FlowFailure)
     }
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{RunId, UnixMs, WorkerId};
 
-use super::fields::On;
+use super::fields::{On, Stage};
 
 /// Names and texts that a command hands to later steps.
 pub type Values = BTreeMap<String, String>;
@@ -16,6 +16,9 @@ pub type Values = BTreeMap<String, String>;
 pub const FLOW_ID_VARIABLE: &str = "CHRONO_FLOW_FLOW_ID";
 pub const SHARD_VARIABLE: &str = "CHRONO_FLOW_SHARD";
 pub const SHARDS_VARIABLE: &str = "CHRONO_FLOW_SHARDS";
+/// For a final step: the result of the steps before it, and the cause for that.
+pub const RESULT_VARIABLE: &str = "CHRONO_FLOW_RESULT";
+pub const CAUSE_VARIABLE: &str = "CHRONO_FLOW_CAUSE";
 /// It travels in the same way, also for a run without a flow.
 pub const LAST_SUCCESS_VARIABLE: &str = "CHRONO_FLOW_LAST_SUCCESS_AT";
 /// The day of a run. The leader sends these only if the worker can't tell them from the job and the due time.
@@ -53,4 +56,11 @@ pub struct StepEdge {
     pub step: u32,
     /// The end of the parent after which the step runs.
     pub on: On,
+}
+
+impl Stage {
+    /// The stage of a step with these edges. A final step has only one.
+    pub fn of(after: &[StepEdge]) -> Stage {
+        after.first().map_or(Stage::Ordinary, |edge| edge.on.stage())
+    }
 }

@@ -19,7 +19,7 @@ pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpe
 /// An error for each rule that the job breaks.
 pub fn broken(spec: &JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> impl Iterator<Item = Misfit> + use<> {
     let retry = settled(spec.retry, given.get("retry")).map(drop);
-    let ties = [check_step(spec), check_names(spec), check_fan_out(spec), check_days(spec)];
+    let ties = [check_step(spec), check_names(spec), check_fan_out(spec), check_place(spec), check_idle(spec), check_days(spec)];
     [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry]
         .into_iter()
         .chain(ties)
@@ -110,6 +110,29 @@ fn check_step(spec: &JobSpec) -> Result<(), Misfit> {
     Err(Misfit::value("after", format!("`{name}` too"), allowed))
 }
 
+/// The fields that only a root or a final step can have.
+fn check_place(spec: &JobSpec) -> Result<(), Misfit> {
+    if spec.is_final_step() && spec.after.len() > 1 {
+        Err(Misfit::value("after", "other entries beside `flow_failure` or `flow_end`", "only the root: such a step waits for all others"))
+    } else if spec.same_worker && !spec.after.is_empty() {
+        Err(Misfit::value("same_worker", "a job with `after`", "`same_worker` on the root, where it covers all steps"))
+    } else if spec.same_worker && spec.fan_out.is_some() {
+        Err(Misfit::value("same_worker", "a job with `fan_out`", "a root that runs on one worker. Its steps can fan out"))
+    } else {
+        Ok(())
+    }
+}
+
+fn check_idle(spec: &JobSpec) -> Result<(), Misfit> {
+    if let Some(code) = spec.idle_exit_codes.iter().find(|code| spec.success_exit_codes.contains(code)) {
+        Err(Misfit::value("idle_exit_codes", format!("`{code}`, which is in `success_exit_codes` too"), "each code in one of them"))
+    } else if !spec.idle_exit_codes.is_empty() && spec.http.is_some() {
+        Err(Misfit::value("idle_exit_codes", "a job with `http`", "a job with `command` or `exec`"))
+    } else {
+        Ok(())
+    }
+}
+
 fn check_names(spec: &JobSpec) -> Result<(), Misfit> {
     let lists: [(&str, Vec<&str>); 3] = [
         ("after", spec.after.iter().map(|edge| &*edge.job).collect()),
@@ -164,7 +187,7 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         in_the_way.push("shell");
     }
     if is_given(&"http") {
-        in_the_way.push("stdin");
+        in_the_way.extend(["stdin", "idle_exit_codes"]);
     }
     let is_removed = |name: &str| patch.get(name).is_some_and(Value::is_null);
     if is_removed("calendar") || is_given(&"after") {

@@ -107,7 +107,8 @@ pub struct JobSpec {
     pub schedule: Option<Box<str>>,
     /// Run the job only once, at this time, instead of by a schedule.
     pub at: Option<UnixMs>,
-    /// Run the job after these jobs, instead of by a schedule. Each is a name, or `{"job": "etl/check", "on": "done"}`.
+    /// Run the job after these jobs, instead of by a schedule. Each is a name, or `{"job": "etl/check", "on": "done"}`. With `flow_failure`
+    /// or `flow_end` of a root, it runs after all ordinary steps.
     #[schemars(length(max = limits::STEPS_MAX))]
     pub after: Vec<Edge>,
     /// The time zone of the schedule, such as `Europe/Berlin`. Default: `CRON_TZ=` in the schedule, otherwise `--default-time-zone` of the
@@ -175,6 +176,9 @@ pub struct JobSpec {
     /// The exit codes that mean success.
     #[schemars(length(min = 1, max = 256), inner(range(min = 0, max = 255)))]
     pub success_exit_codes: Vec<u8>,
+    /// The exit codes that mean "nothing to do". The run succeeds, later steps are excused, and it meets no `needs` and no deadline.
+    #[schemars(length(max = 256), inner(range(min = 0, max = 255)))]
+    pub idle_exit_codes: Vec<u8>,
     /// Whether and when a failed run starts again.
     pub retry: Retry,
     /// What happens if a previous run of the job is still running.
@@ -210,6 +214,8 @@ pub struct JobSpec {
     /// Run the job only on workers with these labels. The label `worker` is the name of a worker.
     #[schemars(schema_with = "labels")]
     pub worker_selector: BTreeMap<String, String>,
+    /// For a root: run all its steps on the worker that has run the root.
+    pub same_worker: bool,
     /// What happens to a run if its worker does not respond.
     pub on_worker_lost: OnWorkerLost,
     /// How many seconds a worker may be silent before its runs count as lost. A process that can't be killed keeps its run open this long.
@@ -261,6 +267,7 @@ impl Default for JobSpec {
             timeout_s: None,
             kill_grace_s: limits::KILL_GRACE_S_DEFAULT,
             success_exit_codes: vec![0],
+            idle_exit_codes: Vec::new(),
             retry: Retry::default(),
             overlap: Overlap::default(),
             queue_max: limits::QUEUE_MAX_DEFAULT,
@@ -274,6 +281,7 @@ impl Default for JobSpec {
             catch_up_max: limits::CATCH_UP_MAX_DEFAULT,
             start_deadline_s: limits::START_DEADLINE_S_DEFAULT,
             worker_selector: BTreeMap::new(),
+            same_worker: false,
             on_worker_lost: OnWorkerLost::default(),
             lost_after_s: limits::LOST_AFTER_S_DEFAULT,
             starts_at: None,
@@ -417,6 +425,11 @@ impl JobSpec {
             Some(Action::Http(_)) => "http",
             Some(Action::Command(_)) | None => "shell",
         }
+    }
+
+    /// Whether the job has `on: flow_failure` or `on: flow_end`.
+    pub fn is_final_step(&self) -> bool {
+        self.after.iter().any(|edge| edge.on.stage().is_final())
     }
 
     pub fn kill_grace_ms(&self) -> u64 {

@@ -27,6 +27,7 @@ pub enum Code {
     NeedsItself,
     EdgesExclude,
     NotOnSameWorker,
+    IdleHidesFailure,
     DeadlineUnused,
     DeadlineTooEarly,
     BackfillReadsClock,

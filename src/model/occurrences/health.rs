@@ -43,6 +43,14 @@ pub struct Undone {
     pub is_partial: bool,
 }
 
+impl Undone {
+    /// The step up to which a flow must work to show that this cause is gone.
+    fn reach(&self) -> u32 {
+        let is_of_later_steps = matches!(self.verdict.cause, Some(Cause::NoRecord | Cause::RolledBack | Cause::WorkGone));
+        if is_of_later_steps { u32::MAX } else { self.verdict.step }
+    }
+}
+
 /// A format.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct JobHealth {
@@ -97,6 +105,7 @@ impl JobHealth {
                 Concern::Failure | Concern::Missed => {
                     health.fail(Undone { times, verdict: it.verdict(), run: it.run_id, is_partial: it.is_partial });
                 }
+                Concern::Idle => health.idle(it.due_at, it.verdict(), it.is_partial),
                 Concern::GaveWay | Concern::Nothing => {}
             }
             if health.newest().is_none() {
@@ -171,7 +180,9 @@ impl JobHealth {
     fn drop_oldest(&mut self) {
         // Without a whole occurrence, a partial success would end the trouble.
         let is_only_whole = self.undone[1..].iter().all(|it| it.is_partial) && !self.undone[0].is_partial;
-        let Undone { times, verdict, .. } = self.undone.remove(usize::from(is_only_whole));
+        // Without the one that came furthest in its flow, an idle run could.
+        let is_furthest = self.undone[1..].iter().all(|it| it.reach() < self.undone[0].reach());
+        let Undone { times, verdict, .. } = self.undone.remove(usize::from(is_only_whole || is_furthest));
         let is_in_row = verdict.concern() == Concern::Failure && Some(times.last) > self.done;
         self.earlier_failures = self.earlier_failures.saturating_add(is_in_row.into());
         self.earlier = Some(self.earlier.map_or(times, |earlier| Times {
@@ -190,6 +201,18 @@ impl JobHealth {
         self.overtake(if mutation::is(Mutation::AnySuccessRecovers) { UnixMs::MAX } else { due });
         self.undone.retain(|it| (it.times.first, it.times.last) != (due, due));
         self.subtract(due);
+    }
+
+    /// Idle work ends no trouble about a later step. A step that it leaves out only stops being missed for this time.
+    pub fn idle(&mut self, due: UnixMs, verdict: Verdict, is_partial: bool) {
+        let ends = |it: &Undone| match verdict {
+            Verdict::AFTER_IDLE => it.times == Times::one(due) && it.verdict.cause == Some(Cause::Upstream),
+            _ => it.times.last <= due && it.reach() <= verdict.step && (it.is_partial || !is_partial),
+        };
+        if self.current().all(ends) {
+            self.overtake(due);
+        }
+        self.undone.retain(|it| it.times != Times::one(due) || !ends(it));
     }
 
     /// The times up to this one no longer keep the job in trouble.

@@ -39,4 +39,6 @@ pub struct Repaired {
     pub reused: Vec<String>,
     /// The parameters of later steps for which a mark has no value. They get their defaults, unless a step in between writes them.
     pub defaulted: Vec<String>,
+    /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
+    pub undone_by: Vec<String>,
 }

@@ -56,8 +56,12 @@ pub enum Cause {
     Restored,
     /// The history lacks some of its steps.
     NoRecord,
-    /// A lost command succeeded, but its steps with `on: failure` may have undone its work.
+    /// A lost command succeeded, but its steps with `on: failure`, or final steps, may have undone its work.
     RolledBack,
+    /// A command found nothing to do (`idle_exit_codes`).
+    Idle,
+    /// A command found nothing to do where an earlier try had found work for later steps.
+    WorkGone,
 }
 
 /// Whether somebody wanted work to be left out. Of several causes, the lowest explains a flow best.
@@ -91,6 +95,8 @@ impl Cause {
             Reason::Unknown => Cause::Restored,
             Reason::FlowLost => Cause::NoRecord,
             Reason::RolledBack => Cause::RolledBack,
+            Reason::Idle => Cause::Idle,
+            Reason::WorkGone => Cause::WorkGone,
         }
     }
 
@@ -98,9 +104,9 @@ impl Cause {
         use Cause::*;
         match self {
             Overlap | QueueFull | Replaced | Superseded => Intent::GaveWay,
-            Paused | Calendar | Requested | Deleted | NotNeeded | MarkedDone => Intent::Asked,
+            Paused | Calendar | Requested | Deleted | NotNeeded | MarkedDone | Idle => Intent::Asked,
             Failed | TimedOut | Lost | Late | NoWorker | WorkerStopped | Lock | Needs | Halted | Upstream => Intent::Unwanted,
-            Restored | NoRecord | RolledBack => Intent::Unwanted,
+            Restored | NoRecord | RolledBack | WorkGone => Intent::Unwanted,
         }
     }
 
@@ -135,6 +141,8 @@ impl Cause {
             Cause::Restored => "may or may not have run, because the server was restored from an earlier backup, or has lost its ledger",
             Cause::NoRecord => "has no record of some of its work",
             Cause::RolledBack => "was lost, and its steps for a failure may have undone the success that its worker reported later",
+            Cause::Idle => "had nothing to do",
+            Cause::WorkGone => "found nothing to do, although an earlier try had found work for later steps",
         }
     }
 }

@@ -27,6 +27,9 @@ pub fn sentence(run: &Run) -> String {
         RunState::Succeeded if verdict.cause == Some(Cause::RolledBack) => {
             format!("It ran on {worker}, and succeeded{took}. But {}.", because(Reason::RolledBack))
         }
+        RunState::Succeeded if run.is_idle() && is_group => verdict.sentence(None),
+        RunState::Succeeded if run.is_idle() => format!("It ran on {worker}, and had nothing to do."),
+        RunState::Failed if verdict.cause == Some(Cause::WorkGone) => verdict.sentence(None),
         RunState::Succeeded if is_group => format!("It succeeded{took}{cause}."),
         RunState::Succeeded => format!("It ran on {worker}, and succeeded{took}."),
         RunState::Failed if is_group && run.error.is_none() => verdict.sentence(None),
@@ -127,6 +130,8 @@ pub fn because(reason: Reason) -> &'static str {
         Reason::Calendar => "its calendar was closed",
         Reason::FlowLost => "the rest of its flow was lost with the data of the controllers",
         Reason::RolledBack => "it had been given up as lost, and its steps for a failure may have undone its work",
+        Reason::Idle => "it had nothing to do",
+        Reason::WorkGone => "it found nothing to do, although an earlier try had found work for later steps",
     }
 }
 

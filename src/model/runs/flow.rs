@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FanOut, JobId, On, Reason, Run, RunId, RunState, StepEdge, UnixMs, WorkerId};
+use crate::{FanOut, JobId, On, Reason, Run, RunId, RunState, Stage, StepEdge, UnixMs, WorkerId};
 
 /// The jobs that edges connect with a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -48,6 +48,14 @@ pub struct Flow {
     pub steps: Vec<Step>,
     /// The numbers of the steps that have determined the duration, from the root on.
     pub slowest_path: Vec<u32>,
+}
+
+impl Flow {
+    /// Whether a final step has run. It may have undone earlier steps, so a resume must name the step to begin with.
+    pub fn has_run_final_step(&self) -> bool {
+        let was_tried = |run: &Run| run.started_at.is_some() || run.state.is_failure() || run.state == RunState::Succeeded;
+        self.steps.iter().any(|step| Stage::of(&step.after).is_final() && step.run.as_ref().is_some_and(was_tried))
+    }
 }
 
 /// A step in a run of a flow.
@@ -103,12 +111,12 @@ pub fn is_failed_part(state: RunState, reason: Option<Reason>) -> bool {
 }
 
 impl On {
-    /// Whether the edge holds for a parent that has ended like this.
+    /// Whether the edge holds for a parent that has ended like this. A final step goes by the whole flow instead.
     pub fn holds(self, end: RunState) -> bool {
         match self {
             On::Success => end == RunState::Succeeded,
             On::Failure => end.is_failure(),
-            On::Done => true,
+            On::Done | On::FlowFailure | On::FlowEnd => true,
         }
     }
 }

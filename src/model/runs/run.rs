@@ -19,7 +19,7 @@ pub enum RunState {
     Staged,
     /// The command is running.
     Running,
-    /// The command ended with an exit code in `success_exit_codes`.
+    /// The command ended with an exit code in `success_exit_codes` or `idle_exit_codes`.
     Succeeded,
     /// The command ended with another exit code or by a signal, or it could not start.
     Failed,
@@ -191,8 +191,12 @@ pub enum Reason {
     Calendar,
     /// It succeeded, but the controllers had lost their data, and with it the other steps or parts of its flow.
     FlowLost,
-    /// It succeeded, but it had been given up as lost, and its steps with `on: failure` had got their turn.
+    /// It succeeded, but it had been given up as lost, and its steps with `on: failure`, or final steps, had got their turn.
     RolledBack,
+    /// It succeeded, and found nothing to do (`idle_exit_codes`).
+    Idle,
+    /// It failed, because it found nothing to do where an earlier try had found work for later steps.
+    WorkGone,
 }
 
 impl Reason {
@@ -222,6 +226,8 @@ impl Reason {
             Reason::Calendar => "calendar",
             Reason::FlowLost => "flow_lost",
             Reason::RolledBack => "rolled_back",
+            Reason::Idle => "idle",
+            Reason::WorkGone => "work_gone",
         }
     }
 
@@ -411,6 +417,11 @@ impl Run {
             skipped_from: None,
             skipped_count: None,
         }
+    }
+
+    /// Whether the run has succeeded, and found nothing to do.
+    pub fn is_idle(&self) -> bool {
+        self.reason == Some(Reason::Idle)
     }
 
     /// Whether the run is a part of a fan-out. The result of its job is that of the whole fan-out.

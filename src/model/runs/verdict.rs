@@ -6,7 +6,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 use crate::testing::mutation::{self, Mutation};
 use crate::variants::variants;
-use crate::{On, Reason, Run, RunState, StepEdge, Trigger};
+use crate::{On, Reason, Run, RunState, Stage, StepEdge, Trigger};
 
 use super::cause::{Cause, Intent};
 
@@ -74,12 +74,31 @@ pub enum Concern {
     Missed,
     /// It is a problem only if it keeps happening.
     GaveWay,
+    /// It shows only that the steps up to the idle one work.
+    Idle,
     Nothing,
+}
+
+/// Follows "nothing to do" through the steps of a flow (PROTOCOL I11). For each step so far: whether it hands on no work.
+#[derive(Default)]
+pub struct Idleness(Vec<bool>);
+
+impl Idleness {
+    /// Takes the next step. It is left out if it needs the success of a parent without work, or has only such parents.
+    pub fn leaves_out(&mut self, own: Verdict, after: &[StepEdge]) -> bool {
+        let is_idle = |edge: &StepEdge| self.0.get(edge.step as usize) == Some(&true);
+        let lacks_work = after.iter().any(|edge| edge.on == On::Success && is_idle(edge)) || !after.is_empty() && after.iter().all(is_idle);
+        let is_left_out = lacks_work && !Stage::of(after).is_final();
+        self.0.push(own == Verdict::IDLE || is_left_out && !own.result.has_run());
+        is_left_out
+    }
 }
 
 impl Verdict {
     pub const OPEN: Verdict = Verdict { result: Open, cause: None, step: 0 };
     pub const DONE: Verdict = Verdict { result: Done, cause: None, step: 0 };
+    pub const IDLE: Verdict = Verdict::new(Done, Cause::Idle);
+    pub const AFTER_IDLE: Verdict = Verdict::new(Excused, Cause::Idle);
     pub const NOT_NEEDED: Verdict = Verdict::new(Excused, Cause::NotNeeded);
     pub const NO_RECORD: Verdict = Verdict::new(Unknown, Cause::NoRecord);
 
@@ -92,7 +111,9 @@ impl Verdict {
         match state {
             RunState::Queued | RunState::Staged | RunState::Running | RunState::Unreachable => Verdict::OPEN,
             RunState::Succeeded if reason == Some(Reason::RolledBack) => Verdict::new(Failed, Cause::RolledBack),
+            RunState::Succeeded if reason == Some(Reason::Idle) => Verdict::IDLE,
             RunState::Succeeded => Verdict::DONE,
+            RunState::Failed if reason == Some(Reason::WorkGone) => Verdict::new(Failed, Cause::WorkGone),
             RunState::Failed => Verdict::new(Failed, Cause::Failed),
             RunState::TimedOut => Verdict::new(Failed, Cause::TimedOut),
             RunState::Lost => Verdict::new(Failed, Cause::Lost),
@@ -143,17 +164,21 @@ impl Verdict {
     /// Judges each step by its own last try and by its parents, which come before it.
     pub fn of_steps<'a>(tries: impl IntoIterator<Item = (Verdict, &'a [StepEdge])>) -> Vec<Verdict> {
         let mut steps: Vec<Verdict> = Vec::new();
+        let mut idleness = Idleness::default();
         for (own, after) in tries {
+            let is_after_idle = idleness.leaves_out(own, after);
             let rules_out = |edge: &StepEdge| match (edge.on, steps.get(edge.step as usize)) {
                 (On::Failure, Some(parent)) => !matches!(parent.result, Failed | Open | Unknown),
                 (On::Success, Some(parent)) => *parent == Verdict::NOT_NEEDED,
-                (On::Done, _) | (_, None) => false,
+                (On::FlowFailure, _) => !Verdict::calls_for_roll_back(&steps) && !matches!(Verdict::of_flow(&steps).result, Open | Unknown),
+                (On::Done | On::FlowEnd, _) | (_, None) => false,
             };
             let verdict = match (steps.first(), own.cause) {
                 _ if !matches!(own.result, Missed | Excused) => own,
                 // A closed day has no flow, so it has no branch either.
                 (Some(root), Some(Cause::Upstream)) if root.cause == Some(Cause::Calendar) => *root,
                 _ if after.iter().any(rules_out) => Verdict::NOT_NEEDED,
+                (_, Some(Cause::Upstream)) if is_after_idle => Verdict::AFTER_IDLE,
                 (Some(root), Some(Cause::Upstream)) if root.result == Excused => *root,
                 // Nobody asked to leave out the steps after a deleted one.
                 (Some(_), Some(Cause::Deleted)) => Verdict::new(Missed, Cause::Deleted),
@@ -181,12 +206,30 @@ impl Verdict {
         let lacking = lacking.map(|step| Verdict { result: Incomplete, ..step });
         // A step that only followed another one explains nothing.
         let culprit = lacking.min_by_key(|step| (step.cause == Some(Cause::Upstream), step.intent()));
-        culprit.or_else(|| numbered().find(|step| step.cause == Some(Cause::MarkedDone))).unwrap_or(Verdict::DONE)
+        // An idle step that leaves out no other one takes nothing from its flow.
+        let is_idle = steps.first() == Some(&Verdict::IDLE) || steps.contains(&Verdict::AFTER_IDLE);
+        let remarkable = if is_idle { Cause::Idle } else { Cause::MarkedDone };
+        culprit.or_else(|| numbered().find(|step| step.cause == Some(remarkable))).unwrap_or(Verdict::DONE)
+    }
+
+    /// Whether `flow_failure` holds after these steps. A repair that has only left steps out, or found nothing, has broken nothing.
+    pub fn calls_for_roll_back(steps: &[Verdict]) -> bool {
+        let is_broken = |step: &Verdict| step.has_work_left() && !matches!(step.cause, Some(Cause::Upstream | Cause::WorkGone));
+        matches!(Verdict::of_flow(steps).result, Failed | Incomplete) && steps.iter().any(is_broken)
+    }
+
+    pub fn is_idle(self) -> bool {
+        self.cause == Some(Cause::Idle)
+    }
+
+    /// Whether there was work, and it is done. Only that meets a need or a deadline.
+    pub fn is_success(self) -> bool {
+        self.concern() == Concern::Success
     }
 
     /// Whether this step keeps its flow from being done.
     pub fn has_work_left(self) -> bool {
-        self.result != Done && self.cause != Some(Cause::NotNeeded)
+        self.result != Done && !matches!(self.cause, Some(Cause::NotNeeded | Cause::Idle))
     }
 
     /// Whether a step with this verdict only shares the trouble of its parent, if that has one.
@@ -196,6 +239,7 @@ impl Verdict {
 
     pub fn concern(self) -> Concern {
         match (self.result, self.intent()) {
+            _ if self.is_idle() && !mutation::is(Mutation::IdleIsSuccess) => Concern::Idle,
             (Done, _) => Concern::Success,
             (Failed, _) | (Incomplete, Intent::Unwanted) => Concern::Failure,
             // Unknown work may be undone, and does not go on by itself.
@@ -220,6 +264,7 @@ impl Verdict {
         };
         let is_stopped = matches!(cause, Cause::Requested | Cause::Replaced | Cause::WorkerStopped);
         match (self.step, step_name) {
+            _ if self == Verdict::AFTER_IDLE => "It did not run, because an earlier step had nothing to do.".to_owned(),
             (0, _) if self.result == Incomplete && !is_stopped => format!("A part of it {}.", cause.words()),
             (0, _) => format!("It {}.", cause.words()),
             (_, Some(name)) => format!("Its step `{name}` {}.", cause.words()),

@@ -40,10 +40,12 @@ fn a_report_without_its_file_is_overdue_everywhere_until_the_file_comes() {
     let at = set_soon(&site, &site.path("report"), "report");
     let message = site.hears("ops", &["report overdue"]);
     assert_eq!(instant_ms(&message["occurrences"][0]["deadline"]), at);
+    assert_has(&message["link"], &site.path("report"));
     let text = reaches(&site, "report", "overdue")["text"].as_str().unwrap().to_owned();
     assert_has(&text, "nothing to do");
     let pages = ["/deadlines".to_owned(), "/ui/".to_owned(), format!("/ui{}", site.path("report"))].map(|it| site.admin.0.get(&it).text);
-    for answer in pages.into_iter().chain([message.to_string(), site.why("report", due).to_string(), site.client().ok("job show report")]) {
+    let printed = ["job show report", "job list"].map(|command| site.client().ok(command));
+    for answer in pages.into_iter().chain(printed).chain([message.to_string(), site.why("report", due).to_string()]) {
         assert_has(answer, &text);
     }
 
@@ -113,4 +115,22 @@ fn a_deadline_in_an_outage_is_told_afterwards_and_outlasts_the_ledger() {
     site.restore();
     site.hears("ops", &["poll overdue"]);
     assert_eq!(instant_ms(&reaches(&site, "poll", "overdue")["at"]), at);
+}
+
+#[test]
+fn a_mark_of_idle_work_ends_the_alarm() {
+    let site = Site::new(
+        "{name: f/poll, idle_exit_codes: [3], notify: {to: [team]}}
+         {name: f/report, after: [f/poll], notify: {to: [ops]}}",
+    );
+    site.set("f/poll", "idle");
+    let due = site.fire_to("f/poll", "done idle");
+    set_soon(&site, "/folders/f", "f/report");
+    for (job, target) in [("f/report", "ops"), ("f/poll", "team")] {
+        site.hears(target, &[&format!("{job} overdue")]);
+        site.ask("mark-done", job, due, json!({"reason": "it came by mail"}), 202);
+        site.hears(target, &[&format!("{job} recovery")]);
+        site.ends(job, due, "done marked_done");
+    }
+    assert!(site.started("f/report").is_empty());
 }

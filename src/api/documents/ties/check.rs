@@ -23,11 +23,12 @@ pub type Refusals = BTreeMap<usize, String>;
 /// The errors of the first check that fails. Without these documents, others can become invalid.
 pub fn refusals(nodes: &[Node], steps: &[Step], there: &There) -> Refusals {
     let parents = parents(nodes);
-    let checks: [&dyn Fn() -> Refusals; 5] = [
+    let checks: [&dyn Fn() -> Refusals; 6] = [
         &|| unknown_shared(nodes, steps, there),
         &|| unknown_jobs(nodes),
         &|| cycles(nodes, &parents),
         &|| second_roots(nodes, &parents),
+        &|| final_steps(nodes, &parents),
         &|| sizes(nodes, &parents),
     ];
     checks.iter().map(|check| check()).find(|found| !found.is_empty()).unwrap_or_default()
@@ -93,6 +94,23 @@ fn second_roots(nodes: &[Node], parents: &[Vec<usize>]) -> Refusals {
         let is_cause = |other: &usize| nodes[*other].moves() && nodes[*other].old.is_some() && roots[*other] != old_roots[*other];
         let causes = if node.moves() { vec![join] } else { graph::reach(parents, join).into_iter().filter(is_cause).collect() };
         found.extend(causes.into_iter().map(|cause| (cause, why.clone())));
+    }
+    found
+}
+
+fn final_steps(nodes: &[Node], parents: &[Vec<usize>]) -> Refusals {
+    let is_final = |node: usize| nodes[node].ties().is_some_and(|ties| ties.is_final);
+    let mut found = Refusals::new();
+    for (child, parent) in parents.iter().enumerate().flat_map(|(child, own)| own.iter().map(move |parent| (child, *parent))) {
+        let (own, other) = (&nodes[child].name, &nodes[parent].name);
+        let why = if is_final(parent) {
+            format!("`{AFTER}`: `{own}` would follow `{other}`, but no step can follow one with `flow_failure` or `flow_end`")
+        } else if is_final(child) && !parents[parent].is_empty() {
+            format!("`{AFTER}`: `flow_failure` and `flow_end` must name the root, but `{own}` would name the step `{other}`")
+        } else {
+            continue;
+        };
+        found.extend([child, parent].into_iter().find(|node| nodes[*node].moves()).map(|node| (node, why)));
     }
     found
 }

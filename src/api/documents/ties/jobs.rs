@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::documents::kinds::{AFTER, DELETED_LINKS, Kind, NEEDS};
@@ -9,7 +10,7 @@ use crate::documents::names::{There, named_shared, names};
 use crate::documents::plan::{Action, Step};
 use crate::views::fields::field;
 use chrono_flow_model::text::alike::composed;
-use chrono_flow_model::{FanOut, JobSpec};
+use chrono_flow_model::{Edge, FanOut, JobSpec};
 
 /// Jobs are positions in the list of nodes.
 #[derive(Default)]
@@ -18,6 +19,7 @@ pub struct Ties {
     pub needs: Vec<usize>,
     pub shared: Vec<(&'static str, String)>,
     pub shards: usize,
+    pub is_final: bool,
 }
 
 /// A name that a job has, or that a job refers to.
@@ -54,9 +56,9 @@ impl Node {
         self.is_hidden || !self.dead.is_empty()
     }
 
-    /// Whether its document creates it, or changes its parents.
+    /// Whether its document creates it, or changes its place in a flow.
     pub fn moves(&self) -> bool {
-        self.new.as_ref().is_some_and(|new| self.old.as_ref().is_none_or(|old| old.after != new.after))
+        self.new.as_ref().is_some_and(|new| self.old.as_ref().is_none_or(|old| old.after != new.after || old.is_final != new.is_final))
     }
 }
 
@@ -130,6 +132,7 @@ impl Nodes {
             needs: self.list(job.get(NEEDS), without),
             shared: named_shared(job),
             shards: shards.unwrap_or(0) as usize,
+            is_final: job.get(AFTER).and_then(|after| Edge::deserialize(&after[0]).ok()).is_some_and(|edge| edge.on.stage().is_final()),
         }
     }
 }

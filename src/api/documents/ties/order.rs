@@ -17,7 +17,7 @@ use chrono_flow_model::JobSpec;
 
 use super::check::{self, Refusals};
 use super::graph;
-use super::jobs::{self, Node};
+use super::jobs::{self, Node, Ties};
 
 const IS_ENABLED: &str = field!(JobSpec, is_enabled);
 
@@ -125,7 +125,15 @@ impl Server<'_> {
     /// Gives a job these parents. First cuts off the joins that would get two roots. Fails with a join that has no document, because a
     /// second `apply` could not repair it.
     fn write(&mut self, node: usize, parents: &[usize], depth: usize, reason: Option<Interim>) -> Result<(), usize> {
-        let moves = self.parents[node] != parents;
+        let mut moves = self.parents[node] != parents;
+        // A final step has no children, and its parent no parents. The checks have made sure that those in the way move, too.
+        let is_final = |ties: &Option<Ties>| ties.as_ref().is_some_and(|ties| ties.is_final);
+        for child in self.children[node].clone().into_iter().filter(|_| !parents.is_empty()) {
+            if (is_final(&self.nodes[node].new) || is_final(&self.nodes[child].old)) && self.parents[child].contains(&node) {
+                self.write(child, &[], depth, Some(Interim::Join))?;
+                moves = true;
+            }
+        }
         for parent in std::mem::take(&mut self.parents[node]) {
             self.children[parent].retain(|child| *child != node);
         }

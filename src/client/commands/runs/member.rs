@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::screen::{note, or_empty};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::{FanOut, JobId, Reason, RunId, RunState, UnixMs, WorkerId};
+use chrono_flow_model::{FanOut, JobId, On, Reason, RunId, RunState, UnixMs, WorkerId};
 
 /// A run with its place in a flow.
 #[derive(Deserialize)]
@@ -108,6 +108,14 @@ impl JobFlow {
 }
 
 impl Step {
+    pub fn is_final(&self) -> bool {
+        self.after.iter().any(|edge| edge.on == On::FlowFailure.name() || edge.on == On::FlowEnd.name())
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.run.as_ref().is_some_and(|it| it.run.started_at.is_some())
+    }
+
     pub fn name(&self) -> &str {
         self.job_name.as_deref().unwrap_or("(hidden)")
     }

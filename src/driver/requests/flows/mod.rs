@@ -11,11 +11,11 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::flow;
-use chrono_flow_ledger::{Command, Ledger, Reply};
+use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
-use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, UnixMs, Values};
+use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values};
 
 use refusals::{Subject, names, refusal};
 
@@ -62,7 +62,12 @@ impl FlowsApi for EngineHandle {
         if flow.state.is_final() {
             return Ok(());
         }
-        let cancel = Command::Cancel { at: self.inner.clock.wall(), run: flow.id, reason: Reason::Requested };
+        let at = self.inner.clock.wall();
+        let cancel = if flow.steps.iter().any(|step| Stage::of(&step.after).is_final()) {
+            Command::Occurrence(OccurrenceCommand::CancelFlow { at, request: self.inner.request(&requester), flow: flow.id })
+        } else {
+            Command::Cancel { at, run: flow.id, reason: Reason::Requested }
+        };
         self.inner.ask(cancel, self.inner.audited(&requester, "cancel_flow", object(flow, "")), Subject::default()).await
     }
 

@@ -110,13 +110,33 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         }
         Unfit::ParentNotDone => FlowError::new(
             "parent_not_done",
-            "a parent of this step has not ended as `after` demands",
+            "a parent of this step has not ended as `after` demands, or had nothing to do",
             "Repeat from that parent, or mark it as done",
         ),
         Unfit::ValuesChanged(step) => FlowError::new(
             "values_changed",
             "an earlier step has written other values since some parts of this step succeeded",
             "To run all its parts again: chrono-flow run resume RUN --from STEP",
+        )
+        .about(names(ledger, [step])),
+        Unfit::AfterFinalStep(other) => FlowError::new(
+            "after_final_step",
+            "no step can follow one with `flow_failure` or `flow_end`",
+            "Put both commands into one step. A step with `flow_end` already runs after those with `flow_failure`",
+        )
+        .at("after")
+        .about(names(ledger, [other])),
+        Unfit::FinalStepOfStep(other) => FlowError::new(
+            "not_a_root",
+            "`flow_failure` and `flow_end` must name the root of the flow, and would name a step",
+            "Name the root in that edge. To follow a single step, use `failure` or `done`",
+        )
+        .at("after")
+        .about(names(ledger, [other])),
+        Unfit::FinalStepRan(step) => FlowError::new(
+            "final_step_ran",
+            "a final step has run, and may have undone the work of earlier steps",
+            "Name the first step that must run again: chrono-flow run resume RUN --from STEP",
         )
         .about(names(ledger, [step])),
         Unfit::NoSuchStep => FlowError::no_such_step(),

@@ -2,9 +2,9 @@
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Judged, Watch};
-use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::schedule::{LocalClock, Schedule};
-use chrono_flow_model::{Cause, Deadline, DeadlineState, JobId, OccurrenceResult, TimeOfDay, UnixMs};
+use chrono_flow_model::{Deadline, DeadlineState, JobId, OccurrenceResult, TimeOfDay, UnixMs};
 
 use crate::query::search;
 
@@ -78,8 +78,12 @@ pub fn list(ledger: &Ledger, query: &DeadlineQuery, now: UnixMs) -> Vec<Deadline
         (!watch.is_overdue(), day.map_or(UnixMs::MAX, |day| day.deadline), job)
     };
     let mut places = Vec::from_iter(ledger.watches().filter(|(job, _)| is_wanted(*job)).map(place));
+    if places.len() > query.limit {
+        places.select_nth_unstable(query.limit);
+        places.truncate(query.limit);
+    }
     places.sort_unstable();
-    places.into_iter().take(query.limit).filter_map(|(.., job)| of_job(ledger, job, now)).collect()
+    places.into_iter().filter_map(|(.., job)| of_job(ledger, job, now)).collect()
 }
 
 /// The last deadline, if it matters more than the next.
@@ -115,7 +119,7 @@ pub fn of_job(ledger: &Ledger, job: JobId, now: UnixMs) -> Option<Deadline> {
         since: day.since,
         at: day.deadline,
         state,
-        text: text(state, day, work, clock),
+        text: text(ledger, state, day, work, clock),
         due_at: work.map(|work| work.due_in(day)),
         run_id: work.and_then(|work| work.run),
         done_at: work.and_then(|work| work.done_at()),
@@ -139,29 +143,42 @@ fn usual_end(watch: &Watch, clock: LocalClock) -> Option<TimeOfDay> {
 }
 
 /// The text of a message.
-pub fn in_words(judged: &Judged, clock: LocalClock) -> String {
-    text(state_of(judged), judged.day, Some(judged.work), clock)
+pub fn in_words(ledger: &Ledger, judged: &Judged, clock: LocalClock) -> String {
+    text(ledger, state_of(judged), judged.day, Some(judged.work), clock)
 }
 
-fn text(state: DeadlineState, day: Day, work: Option<DueWork>, clock: LocalClock) -> String {
+fn text(ledger: &Ledger, state: DeadlineState, day: Day, work: Option<DueWork>, clock: LocalClock) -> String {
     let start = match state {
         DeadlineState::Pending => "It must be done by",
         DeadlineState::Met => "It has met its deadline of",
         DeadlineState::Overdue | DeadlineState::Late => "It was not done by",
         DeadlineState::NotDue => "No work is due for its deadline of",
     };
-    let cause = work.map_or(String::new(), |work| format!(" {}", cause(work, day, clock)));
+    let cause = work.map_or(String::new(), |work| format!(" {}", cause(ledger, work, day, clock)));
     format!("{start} {} ({}).{cause}", clock.date_and_time(day.deadline), clock.zone_name())
 }
 
-fn cause(work: DueWork, day: Day, clock: LocalClock) -> String {
+fn cause(ledger: &Ledger, work: DueWork, day: Day, clock: LocalClock) -> String {
     let due = clock.date_and_time(work.due_in(day));
     match (work.done_at(), work.verdict.result) {
         (Some(done), _) => format!("The work due at {due} was done at {}.", clock.date_and_time(done)),
-        _ if work.verdict.cause == Some(Cause::Idle) => format!("There was nothing to do, last at {due}."),
+        _ if work.verdict.is_idle() && work.verdict.step > 0 => format!("A later step had nothing to do, last at {due}."),
+        _ if work.verdict.is_idle() => format!("There was nothing to do, last at {due}."),
         _ if work.run.is_none() => format!("The scheduler has not started the work that was due at {due}."),
         (_, OccurrenceResult::Open) => format!("The work due at {due} has not ended."),
-        (_, OccurrenceResult::Unknown) => format!("The work due at {due} may not be done. {}", work.verdict.sentence(None)),
-        _ => format!("The work due at {due} is not done. {}", work.verdict.sentence(None)),
+        (_, OccurrenceResult::Unknown) => format!("The work due at {due} may not be done. {}", sentence(ledger, work)),
+        _ => format!("The work due at {due} is not done. {}", sentence(ledger, work)),
     }
+}
+
+/// Names the step with the cause, while the ledger keeps its flow.
+fn sentence(ledger: &Ledger, work: DueWork) -> String {
+    let step = || {
+        let flow = ledger.group(ledger.flow_of(work.run?)?)?;
+        let name = ledger.packed_job(flow.members.get(work.verdict.step as usize)?.job)?.head().name;
+        // The readers of the root may have no rights outside its folder.
+        let folder = split(ledger.packed_job(flow.job())?.head().name).0;
+        (folder.is_empty() || lies_in(name, folder)).then_some(name)
+    };
+    work.verdict.sentence((work.verdict.step > 0).then(step).flatten())
 }

@@ -29,6 +29,7 @@ pub struct RepairPlan {
     pub paused: Vec<String>,
     pub reused: Vec<String>,
     pub defaulted: Vec<String>,
+    pub undone_by: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -128,11 +129,19 @@ impl Planner<'_> {
         // The manual run had no later steps, or was dropped before it could start them.
         let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
         stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
+        let ordinary = || flow.members.iter().zip(&selections).filter(|(step, _)| !step.stage().is_final());
+        let builds_on_work =
+            ordinary().any(|(_, it)| it.is_selected()) && ordinary().any(|(step, it)| step.has_succeeded() && !it.is_selected());
+        let has_run = |step: &Member| {
+            let mut own = self.family.runs.iter().filter(|run| run.job_id == step.job && run.flow.as_ref().is_some_and(|it| it.id == id));
+            own.any(|run| run.started_at.is_some())
+        };
         Ok(RepairPlan {
             run: run.id,
             flow: id,
             root: root.clone(),
             defaulted,
+            undone_by: names(&|step, _| builds_on_work && step.stage().is_final() && has_run(step)),
             selected: names(&|_, selection| selection.is_selected()),
             stale,
             reused: past.iter().flat_map(|past| self.reused(past, &selections)).collect(),
@@ -193,9 +202,12 @@ impl Planner<'_> {
     }
 
     fn check_mark(&self, job: JobId) -> Result<(), Objection> {
+        // Somebody may have done by hand what the command has not found.
+        let is_idle =
+            self.counted(job).is_some_and(Run::is_idle) || self.family.of(job).is_some_and(|it| it.verdict() == Verdict::AFTER_IDLE);
         if self.root.result == OccurrenceResult::Unknown && self.root.step.is_some() {
             return Err(Objection::StepsUnknown);
-        } else if self.is_done(job) || self.family.of(job).is_some_and(|it| !it.verdict().has_work_left()) {
+        } else if !is_idle && (self.is_done(job) || self.family.of(job).is_some_and(|it| !it.verdict().has_work_left())) {
             let left = self.family.occurrences.iter().filter(|it| it.job_id != self.root.job_id && it.verdict().has_work_left());
             return Err(Objection::DoneAlready(left.map(|it| it.job_name.clone()).collect()));
         }

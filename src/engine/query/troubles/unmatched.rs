@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::trouble::{some_names, trouble};
-use chrono_flow_model::{JobId, Trouble, UnixMs};
+use chrono_flow_model::{Job, JobId, Trouble, UnixMs};
 
 /// Long enough for a reboot, or for a machine that is started on demand.
 const WAIT_MS_MAX: i64 = 300_000;
@@ -12,11 +12,14 @@ const WAIT_MS_MAX: i64 = 300_000;
 /// Reads all open runs.
 pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     let waiting = ledger.open_runs().filter(|run| run.assigned.is_none() && now.since(run.start_at) >= WAIT_MS_MAX);
-    let jobs: BTreeSet<JobId> = waiting.filter(|run| !ledger.is_spread(run.id)).map(|run| run.job).collect();
+    let waiting = Vec::from_iter(waiting.filter(|run| !ledger.is_spread(run.id)));
+    let jobs: BTreeSet<JobId> = waiting.iter().map(|run| run.job).collect();
+    let held = waiting.iter().filter(|run| ledger.pinned_to(run).is_some_and(|worker| ledger.is_drained(worker)));
+    let held = BTreeSet::from_iter(held.map(|run| run.job));
     let connected = BTreeSet::from_iter(ledger.sessions().take_while(|_| !jobs.is_empty()).map(|session| &session.worker));
-    let specs = jobs.iter().filter_map(|job| Some(ledger.job(*job)?.spec));
-    let unmatched = specs.filter(|spec| ledger.workers_for(spec).iter().all(|worker| !connected.contains(worker)));
-    let names = Vec::from_iter(unmatched.map(|spec| spec.name.to_string()));
+    let is_unmatched = |job: &Job| held.contains(&job.id) || ledger.workers_for(&job.spec).iter().all(|worker| !connected.contains(worker));
+    let unmatched = jobs.iter().filter_map(|job| ledger.job(*job)).filter(is_unmatched);
+    let names = Vec::from_iter(unmatched.map(|job| job.spec.name.to_string()));
     // `no_worker` stands for all jobs.
     if names.is_empty() || connected.is_empty() {
         return None;
@@ -24,6 +27,6 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     let lead = "no connected worker matches some jobs that are due";
     let found = trouble("no_matching_worker", &format!("{lead}: {}", some_names(&names)))
         .means("Their runs wait, as long as `catch_up` allows. Then they are skipped.")
-        .advise("Start a worker with the labels of their `worker_selector`, or change that.");
+        .advise("Start a worker with the labels of their `worker_selector`, or change that. With `same_worker`, end the drain.");
     Some(found.concerns(lead, names))
 }

@@ -160,20 +160,17 @@ impl Ledger {
     pub(crate) fn note_lone_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let is_success = outcome.state == RunState::Succeeded;
         self.note_result(turn, (run.job, run.scheduled_at, run.id), is_success, outcome.started_at, outcome.finished_at);
-        if is_success && !run.is_by_hand && !self.is_stray(run) {
+        if is_success && outcome.reason != Some(Reason::Idle) && !run.is_by_hand && !self.is_stray(run) {
             self.cover_lone(turn, run.job, run.scheduled_at);
         }
     }
 
     pub(crate) fn note_flow_end(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, flow: &Group) {
-        let is_success = if self.level() >= OCCURRENCES {
-            !Verdict::of_flow(&self.flows.verdicts(id, flow)).has_work_left()
-        } else {
-            flow.state() == RunState::Succeeded
-        };
+        let verdict = Verdict::of_flow(&self.flows.verdicts(id, flow));
+        let is_success = if self.level() >= OCCURRENCES { !verdict.has_work_left() } else { flow.state() == RunState::Succeeded };
         let started_at = flow.ends().filter_map(|end| end.started_at).min().filter(|_| flow.resumes == 0);
         self.note_result(turn, (flow.job(), flow.scheduled_at, id), is_success, started_at, at);
-        if is_success {
+        if is_success && !verdict.is_idle() {
             self.cover_flow(turn, id, flow);
         }
     }

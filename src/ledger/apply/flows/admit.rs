@@ -13,7 +13,7 @@ use crate::ties::{Link, Ties};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{FanOut, JobId, Lock, OccurrenceResult, Per, RunId, SessionId, Trigger, UnixMs, Verdict, WorkerId};
+use chrono_flow_model::{FanOut, JobId, Lock, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 impl Ledger {
     pub fn lock(&self, name: &str) -> Option<Lock> {
@@ -46,7 +46,7 @@ impl Ledger {
         Some(&self.any_session(run.assigned.as_ref()?.session)?.worker)
     }
 
-    /// The only worker that may get this run.
+    /// The worker that this part is for.
     pub fn bound_to(&self, run: RunId) -> Option<&WorkerId> {
         self.membership(run)?.worker.as_ref().filter(|_| !mutation::is(Mutation::PartMoves))
     }
@@ -90,12 +90,11 @@ impl Ledger {
 
     /// Whether the occurrence of a job that a run waits for is done (PROTOCOL K5).
     fn is_done_for(&self, run: &OpenRun, job: JobId) -> bool {
-        let is_done = |verdict: Verdict| verdict.result == OccurrenceResult::Done;
         if mutation::is(Mutation::NeedsAnyDay) {
-            return self.needed().verdicts(job).any(|(_, verdict)| is_done(verdict));
+            return self.needed().verdicts(job).any(|(_, verdict)| verdict.is_success());
         }
         let Some(Awaited { asked_for, due: Some(due), verdict: Some(verdict) }) = self.needed().awaited(run.id, job) else { return false };
-        is_done(verdict) && !self.is_open_at(job, due) && self.days().of_run(run).is_some_and(|(_, time)| time == asked_for)
+        verdict.is_success() && !self.is_open_at(job, due) && self.days().of_run(run).is_some_and(|(_, time)| time == asked_for)
     }
 
     pub(crate) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
@@ -120,7 +119,7 @@ impl Ledger {
             let Lock { max, per } = self.lock(name).unwrap_or_default();
             self.holders(name).filter(|holder| per == Per::Cluster || self.worker_of(holder) == Some(worker)).count() < max as usize
         };
-        let fits = self.fan_out_of(&run).is_none() && self.bound_to(id).is_none_or(|bound| bound == worker);
+        let fits = self.fan_out_of(&run).is_none() && self.only_worker(&run).is_none_or(|bound| bound == worker);
         if !fits || !self.locks_for(&run).iter().all(|name| has_room(name)) || !self.hand_values(turn, at, &run) {
             return;
         }
@@ -133,6 +132,9 @@ impl Ledger {
         }
         let mut admitted = OpenRun { start_at: run.start_at.max(at), ..OpenRun::clone(&run) };
         self.assign_to(&mut admitted, Some(session));
+        if self.membership(id).is_some_and(|place| place.step > 0) {
+            self.note_worker(&admitted);
+        }
         if !self.locks_for(&run).is_empty() {
             self.flows.waited_since.insert(id, self.waits_since(&run));
             self.flows.index_locks(&admitted);

@@ -56,6 +56,7 @@ impl Ledger {
         if old.is_none_or(|old| old.fan_out != spec.fan_out || !old.parents().eq(parents.iter().copied())) {
             check_flow(self, id, &parents, spec.fan_out)?;
         }
+        check_final_steps(self, id, &parents, spec.is_final_step())?;
         Ok(Cow::Owned(Definition { text: definition.text.with_links(&links), ..definition.clone() }))
     }
 
@@ -75,6 +76,17 @@ impl Ledger {
             self.enter(turn, &head, &text.with_links(&links), &write.author);
         }
     }
+}
+
+/// A final step follows a root, and has no children.
+fn check_final_steps(ledger: &Ledger, id: JobId, parents: &[JobId], is_final: bool) -> Result<(), Unfit> {
+    let is_final_step = |job: &JobId| ledger.stage_of(*job).is_final();
+    if let Some(other) = parents.iter().copied().find(is_final_step).or(ledger.children_of(id).next().filter(|_| is_final)) {
+        return Err(Unfit::AfterFinalStep(other));
+    }
+    let step = parents.iter().copied().find(|parent| is_final && ledger.is_step(*parent));
+    let own_final = ledger.children_of(id).find(is_final_step).filter(|_| !parents.is_empty());
+    step.or(own_final).map_or(Ok(()), |other| Err(Unfit::FinalStepOfStep(other)))
 }
 
 /// Checks the flow that a job would belong to with these parents.

@@ -10,7 +10,7 @@ use crate::packed::PackedJob;
 use crate::state::Ledger;
 use crate::ties::Ties;
 use chrono_flow_model::jobs::folder::{lies_in, split};
-use chrono_flow_model::{JobFlow, JobId, JobStep, StepEdge, UnixMs, limits};
+use chrono_flow_model::{JobFlow, JobId, JobStep, Stage, StepEdge, UnixMs, limits};
 
 impl Ledger {
     pub fn ties(&self, job: JobId) -> Option<&Arc<Ties>> {
@@ -133,18 +133,23 @@ impl Ledger {
         self.ties(job).is_some_and(|ties| !ties.after.is_empty())
     }
 
+    pub(super) fn stage_of(&self, job: JobId) -> Stage {
+        self.ties(job).map_or(Stage::Ordinary, |ties| ties.stage())
+    }
+
     /// The parents that still exist.
     pub fn parents_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
         self.ties(job).into_iter().flat_map(|ties| ties.parents()).filter(|parent| self.has_job(*parent))
     }
 
-    /// Puts each job after its parents, and numbers the edges among them.
+    /// Puts each job after its parents and the earlier stages, and numbers the edges among them.
     pub(super) fn in_order(&self, jobs: &BTreeSet<JobId>) -> Vec<(JobId, Vec<StepEdge>)> {
         let parents = |job: JobId| self.parents_of(job).filter(|parent| jobs.contains(parent)).count();
         let mut missing: BTreeMap<JobId, usize> = jobs.iter().map(|job| (*job, parents(*job))).collect();
-        let mut ready: BTreeSet<JobId> = missing.iter().filter(|(_, count)| **count == 0).map(|(job, _)| *job).collect();
+        let rank = |job: JobId| (self.stage_of(job), job);
+        let mut ready = BTreeSet::from_iter(missing.iter().filter(|(_, count)| **count == 0).map(|(job, _)| rank(*job)));
         let (mut numbers, mut steps) = (BTreeMap::new(), Vec::new());
-        while let Some(job) = ready.pop_first() {
+        while let Some((_, job)) = ready.pop_first() {
             let edges = self.ties(job).into_iter().flat_map(|ties| &ties.after);
             let edges = edges.filter_map(|(link, on)| Some(StepEdge { step: *numbers.get(&link.id)?, on: *on })).collect();
             numbers.insert(job, steps.len() as u32);
@@ -152,7 +157,7 @@ impl Ledger {
             for child in self.children_of(job) {
                 let Some(count) = missing.get_mut(&child).filter(|count| **count > 0) else { continue };
                 *count -= 1;
-                ready.extend((*count == 0).then_some(child));
+                ready.extend((*count == 0).then(|| rank(child)));
             }
         }
         steps

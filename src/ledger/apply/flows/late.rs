@@ -7,7 +7,7 @@ use crate::apply::turn::Turn;
 use crate::groups::{End, FlowState, Group, GroupId, Member, Unreplaced};
 use crate::state::Ledger;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{Epoch, On, Outcome, Run, RunId, RunState, UnixMs, Values};
+use chrono_flow_model::{Epoch, On, Outcome, Run, RunId, RunState, StepEdge, UnixMs, Values};
 
 impl Ledger {
     /// The member whose newest result is this row. The run may be recorded, and so have no seat.
@@ -27,19 +27,20 @@ impl Ledger {
         self.flows.note_late_success(turn, place, row)?;
         // A member that is still pending ends in this way when it is released.
         let run = waiting?;
-        self.end(turn, &run, &spared(at));
+        self.end(turn, &run, &spared(at, End::of(row)));
         self.tell_end(run.id);
         Some(())
     }
 }
 
 /// The end of a resumed run whose work is done already.
-pub(super) fn spared(at: UnixMs) -> Outcome {
-    Outcome { error: Some("the lost attempt before it has succeeded".into()), ..Outcome::unstarted(RunState::Succeeded, None, at) }
+pub(super) fn spared(at: UnixMs, lost: End) -> Outcome {
+    let reason = lost.reason.filter(|_| lost.verdict().is_idle());
+    Outcome { error: Some("the lost attempt before it has succeeded".into()), ..Outcome::unstarted(RunState::Succeeded, reason, at) }
 }
 
 impl FlowState {
-    /// Whether a step with `on: failure` has got its turn because this run was lost. Its success then comes too late for the flow.
+    /// Whether a step with `on: failure`, or a final step, has got its turn because this run was lost. Its success then comes too late for the flow.
     pub(crate) fn is_rolled_back(&self, row: &Run) -> bool {
         let (first, last) = (RunId::at(row.scheduled_at, 0), RunId::at(row.scheduled_at, u128::MAX));
         let mut flows = self.groups.range(GroupId::of_flow(first)..=GroupId::of_flow(last)).filter(|(id, _)| id.step.is_none());
@@ -63,7 +64,7 @@ impl FlowState {
         ended_at.into_iter().for_each(|at| self.stop_keeping(at, id.flow));
         let has_room = self.merge_values(id.flow, id.step.unwrap_or(number as u32), values_of(turn, row));
         ended_at.into_iter().for_each(|at| self.keep_flow(at, id.flow));
-        let end = End { run: row.id, attempt, state: row.state, reason: None, started_at: row.started_at, finished_at: row.finished_at? };
+        let end = End { attempt, reason: row.reason.filter(|_| row.is_idle()), finished_at: row.finished_at?, ..End::of(row) };
         self.member_mut(place).filter(|_| has_room)?.last = Some(end);
         Some(())
     }
@@ -89,7 +90,9 @@ fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId) -> bo
     let Some((step, lost)) = ends.find(|(_, last)| last.run == run && last.state == RunState::Lost) else { return false };
     let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
     let steps = groups.get(&None).into_iter().flat_map(|flow| &flow.members);
-    let mut roll_backs = steps.filter(|it| it.after.iter().any(|edge| edge.step == step && edge.on == On::Failure));
+    let is_ordinary = steps.clone().nth(step as usize).is_some_and(|it| !it.stage().is_final());
+    let undoes = |edge: &StepEdge| edge.step == step && edge.on == On::Failure || is_ordinary && edge.on.stage().is_final();
+    let mut roll_backs = steps.filter(|it| it.after.iter().any(undoes));
     roll_backs.any(|it| it.open_run().is_some() || it.last.is_some_and(has_followed))
 }
 

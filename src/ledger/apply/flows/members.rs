@@ -8,7 +8,7 @@ use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Membership, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 
 impl Ledger {
     /// The place of a run that is open or not recorded yet.
@@ -57,6 +57,12 @@ impl Ledger {
         live.filter_map(|(ended_at, flow)| Some((*ended_at, self.group(*flow)?)))
     }
 
+    /// Like `kept_flows`, with those of backfills.
+    #[doc(hidden)]
+    pub fn resumable_flows(&self) -> impl Iterator<Item = &Arc<Group>> {
+        self.flows.kept.iter().filter_map(|(_, flow)| self.group(*flow))
+    }
+
     /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.
     pub(crate) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
@@ -67,11 +73,15 @@ impl Ledger {
                 && self.backfill_of(run.id).is_none()
                 && !self.flows.repeat_of(run.id).is_some_and(|round| round.is_overtaken)
         };
-        if state == RunState::Succeeded && self.is_needed(run.job) && is_live() && !self.is_part(run.id) && !self.is_stray_part(run) {
+        let verdict = Verdict::of_try(state, reason, started_at.is_some());
+        if verdict.is_success() && self.is_needed(run.job) && is_live() && !self.is_part(run.id) && !self.is_stray_part(run) {
             self.note_success(turn, run.job, finished_at);
         }
         let Some(seat) = self.flows.seats.get(&run.id).cloned() else { return };
         let (id, _) = seat.place();
+        if seat.membership.step == 0 && verdict.result.has_run() {
+            self.note_worker(run);
+        }
         if seat.ticket == 0 {
             let given = self.parameters.get(&run.id).cloned();
             self.flows.group_mut(id).into_iter().for_each(|group| group.parameters.clone_from(&given));

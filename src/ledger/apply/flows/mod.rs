@@ -7,6 +7,7 @@
 //! - Groups: `begin` opens them, `members` follows their runs, `release` opens the next ones, and `result` ends them. `resume` keeps
 //!   flows with work left. `late` corrects a lost member. `values` hands text from step to step.
 //! - `overlap` and `admit` check whether a run may get a worker.
+//! - `steering` has the rules for final steps, idle tries, and the choice of a worker.
 //! - `roots` stretches the run of a root over its flow, for messages.
 
 mod admit;
@@ -20,6 +21,7 @@ mod release;
 mod result;
 mod resume;
 mod roots;
+mod steering;
 mod values;
 
 use crate::command::{FlowCommand, Repair, RepairAction, Reply};

@@ -26,7 +26,7 @@ impl Ledger {
         for flow in self.flows_of(job).map(|(flow, _)| flow).collect::<Vec<_>>() {
             self.flows.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
         }
-        for run in self.whole_runs_of(job).map(|run| run.id).collect::<Vec<_>>() {
+        for run in self.whole_runs_of(job).map(|run| run.id).filter(|run| !self.is_final_run(*run)).collect::<Vec<_>>() {
             self.cancel_run(turn, at, run, Reason::Replaced);
         }
     }
@@ -74,9 +74,9 @@ impl Ledger {
 
     /// Decides about a member that was just released. Returns the reason if it is skipped. Otherwise it waits at the gate.
     pub(super) fn meet_overlap(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> Option<Reason> {
-        // A repair is never skipped, and makes no other run skip (PROTOCOL J5, K4).
+        // A repair or a final step is never skipped, and makes no other run skip (PROTOCOL I10, J5, K4).
         let is_resumed = |run: &OpenRun| self.level() >= OCCURRENCES && self.membership(run.id).is_some_and(|place| place.resumes > 0);
-        let is_live = |run: &OpenRun| self.backfill_of(run.id).is_none() && !is_resumed(run);
+        let is_live = |run: &OpenRun| self.backfill_of(run.id).is_none() && !is_resumed(run) && !self.is_final_run(run.id);
         let ahead: Vec<Arc<OpenRun>> = self.ahead_of(run).into_iter().filter(|other| is_live(run) && is_live(other)).cloned().collect();
         let spec = ahead.first().and_then(|_| self.job(run.job))?.spec;
         match spec.overlap {

@@ -153,7 +153,7 @@ impl GroupTurn<'_, '_> {
                 Some(format!("`{name}` {}", end.in_the_past()))
             }
             Some(Obstacle::Idle) => Some("an earlier step had nothing to do".into()),
-            Some(Obstacle::NoFailure) => Some("its flow has not failed".into()),
+            Some(Obstacle::NoFailure) => Some("there is nothing to roll back".into()),
             None if is_owed => None,
             None if group.stop.is_some() => Some("the root of its flow was skipped".into()),
             None => member.stage().is_final().then(|| "no step before it has started".into()),

@@ -31,7 +31,9 @@ impl Ledger {
         let mut is_tainted: Vec<bool> = Vec::new();
         for member in flow.members.iter().take(step + 1) {
             let has_failed = flow_result(member.end.map(|end| (end.state, end.reason))) != RunState::Succeeded;
-            is_tainted.push(has_failed || member.after.iter().any(|edge| is_tainted.get(edge.step as usize) == Some(&true)));
+            let follows_failure = is_tainted[..flow.before(member.stage()).len()].contains(&true);
+            is_tainted
+                .push(has_failed || follows_failure || member.after.iter().any(|edge| is_tainted.get(edge.step as usize) == Some(&true)));
         }
         is_tainted.last() == Some(&false) && self.rule_for(flow.job()).is_none_or(|rule| rule.to.iter().all(|name| **name != *target))
     }

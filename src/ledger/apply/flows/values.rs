@@ -6,10 +6,13 @@ use crate::apply::parameters::OF_EVENT;
 use crate::apply::turn::Turn;
 use crate::groups::{FlowState, Group, GroupId, Member};
 use crate::state::{Ledger, OpenRun};
-use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
+use chrono_flow_model::flows::member::{
+    CAUSE_VARIABLE, FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, RESULT_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE,
+};
+use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
+use chrono_flow_model::{Cause, On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
 
 impl Ledger {
     /// The parameters of a run as its worker gets them: with the variables of a member, and the last success.
@@ -34,6 +37,10 @@ impl Ledger {
         if let (Some(part), Some(parts)) = (place.part, place.parts) {
             variables.extend([(SHARD_VARIABLE.into(), part.to_string()), (SHARDS_VARIABLE.into(), parts.to_string())]);
         }
+        if let Some(verdict) = self.flows.verdict_before(run) {
+            variables.insert(RESULT_VARIABLE.into(), verdict.result.name().into());
+            variables.insert(CAUSE_VARIABLE.into(), verdict.cause.map_or("", Cause::name).into());
+        }
         Some(variables)
     }
 
@@ -45,7 +52,7 @@ impl Ledger {
         if let Some(place) = self.membership(run).filter(|_| outcome.state == RunState::Succeeded)
             && !self.flows.merge_values(place.id, place.step, values)
         {
-            outcome.state = RunState::Failed;
+            (outcome.state, outcome.reason) = (RunState::Failed, None);
             outcome.error = Some(format!("the values of all parts have more than {} KiB", limits::FAN_OUT_VALUES_BYTES_MAX / 1024));
         }
     }
@@ -104,6 +111,9 @@ fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Memb
         Overruled,
     }
     let mut kin = vec![Kin::Unrelated; flow.members.len()];
+    let sources = Vec::from_iter(flow.sources_of_final(step));
+    sources.iter().for_each(|number| kin[*number] = Kin::Ancestor);
+    let is_readable = |number: usize| sources.is_empty() || sources.contains(&number);
     // After a resume, the cause of a step can be gone, such as the failure before a roll-back.
     let mut counts: Vec<bool> = Vec::new();
     for member in &flow.members {
@@ -115,7 +125,7 @@ fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Memb
     }
     let mut writers = Vec::new();
     for (number, member) in flow.members.iter().enumerate().rev() {
-        let is_writer = kin[number] == Kin::Ancestor && counts[number] && member.values.contains_key(name);
+        let is_writer = kin[number] == Kin::Ancestor && counts[number] && member.values.contains_key(name) && is_readable(number);
         writers.extend(is_writer.then_some(&**member));
         let of_parents = match () {
             () if number == step => Kin::Ancestor,
@@ -127,6 +137,16 @@ fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Memb
         }
     }
     writers
+}
+
+impl Group {
+    /// The steps that count as parents for the values of a final step. Its editor has rights only on its folder and that of the root.
+    #[doc(hidden)]
+    pub fn sources_of_final(&self, step: usize) -> impl DoubleEndedIterator<Item = usize> {
+        let earlier = self.members.get(step).map_or(0, |own| self.before(own.stage()).len());
+        let folder = |number: usize| split(&self.members[number].name).0;
+        (0..earlier).filter(move |number| [folder(0), folder(step)].contains(&folder(*number)))
+    }
 }
 
 impl FlowState {

@@ -111,9 +111,8 @@ impl Alarms<'_> {
         if has_alarm || may_be_slow {
             self.recover(work, ended, failures);
         }
-        let is_current = matches!(work.origin, Origin::Live | Origin::Repair { is_overtaken: false })
-            && !work.is_partial
-            && work.verdict != Verdict::NOT_NEEDED;
+        let is_current =
+            matches!(work.origin, Origin::Live | Origin::Repair { is_overtaken: false }) && !work.is_partial && work.verdict.is_success();
         if is_current || ended.is_some() {
             self.ping(work);
         }

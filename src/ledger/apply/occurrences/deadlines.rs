@@ -154,11 +154,12 @@ impl DeadlineOf<'_> {
         let mut last = watch.last?;
         let own = watch.deciding(last.day, self.ledger.open_work(self.job).filter(|open| Some(open.times.last) != ended));
         let later = watch.results.iter().copied().filter(|it| it.times.first >= last.day.deadline);
+        let lacks_input = watch.lacks_input(last.day);
         last.work = own.into_iter().chain(later).find(|it| it.done_at().is_some()).or(own)?;
         self.change(|watch| watch.last = Some(last));
         let done = last.work.done_at()?;
         let due = last.work.times.last;
-        let is_late_input = own.is_some_and(|own| own.verdict.is_idle()) && due < last.day.deadline + LATE_INPUT_MS;
+        let is_late_input = lacks_input && due < last.day.deadline + LATE_INPUT_MS;
         self.change(|watch| {
             watch.note_end(done);
             watch.made_up = is_late_input.then_some((last.day.deadline, due));

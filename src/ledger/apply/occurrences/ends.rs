@@ -257,7 +257,7 @@ impl<'a> FlowJudge<'a> {
             // The pause before a resume is no running time.
             run.started_at = run.started_at.filter(|_| self.flow.resumes == 0);
             run.finished_at = Some(self.at);
-            if let Some(cause) = verdict.cause {
+            if let Some(cause) = verdict.cause.filter(|_| verdict != Verdict::IDLE) {
                 // The targets of the root get no output of a step, and no name from another folder.
                 let step = self.flow.member(verdict.step as usize)?;
                 let name = self.ledger.jobs.get(&step.job).map_or(&*step.name, |job| job.head().name);

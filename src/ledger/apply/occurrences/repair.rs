@@ -28,7 +28,9 @@ impl Ledger {
     /// Whether a recent repair has done all the work of a job's root for this time.
     #[doc(hidden)]
     pub fn is_repaired(&self, job: JobId, due: UnixMs) -> bool {
-        self.work.repairs.verdict((self.root_of(job), due)).is_some_and(|verdict| !verdict.has_work_left())
+        let root = self.root_of(job);
+        // A later repair can have failed, and still be open.
+        self.work.repairs.verdict((root, due)).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
     }
 
     /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
@@ -106,7 +108,10 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
         return Err(Unfit::ParentNotDone);
     }
     let has_run = |step: &&Arc<Member>| step.stage().is_final() && step.verdict().result.has_run();
-    if let Some(step) = flow.members.iter().find(has_run).filter(|_| repair.action.job().is_none()) {
+    let first_stage = flow.members.iter().zip(&selections).find(|(_, it)| it.is_selected()).map(|(step, _)| step.stage());
+    let is_start = |step: &Arc<Member>| repair.action.job() == Some(step.job) && Some(step.stage()) == first_stage;
+    let lacks_start = matches!(repair.action, RepairAction::Resume { .. }) && !flow.members.iter().any(is_start);
+    if let Some(step) = flow.members.iter().find(has_run).filter(|_| lacks_start) {
         return Err(Unfit::FinalStepRan(step.job));
     }
     let marks = flow.members.iter().filter(|step| repair.action.marks(step.job)).count();
@@ -192,6 +197,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     };
     round.judged.clear();
     round.resumed.clear();
+    round.is_cancelled = false;
     round.had_work.extend(flow.members.iter().filter(|step| step.has_found_work()).map(|step| step.job));
 
     let selections = action.select(&flow);

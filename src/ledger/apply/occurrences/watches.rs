@@ -1,5 +1,6 @@
 //! Keeps a watch for each job with `notify.finish_by`, as jobs and rules change (PROTOCOL K6). Other jobs are not even parsed.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::occurrences::deadline::Watch;
@@ -31,30 +32,33 @@ impl Ledger {
         serde_json::from_str::<serde_json::Value>(text).ok()?["notify"][FIELD].as_str()?.parse().ok()
     }
 
-    fn deadline_of(&self, job: &PackedJob) -> Option<TimeOfDay> {
-        let own = job.mentions(FIELD).then(|| job.unpack().spec.notify.finish_by).flatten();
-        own.or_else(|| folders_of(job.head().name).find_map(|folder| self.deadline_in(FOLDER.name, folder)))
-            .or_else(|| self.deadline_in(ANNOUNCEMENTS.name, ""))
+    fn inherited_deadline(&self, name: &str) -> Option<TimeOfDay> {
+        folders_of(name).find_map(|folder| self.deadline_in(FOLDER.name, folder)).or_else(|| self.deadline_in(ANNOUNCEMENTS.name, ""))
     }
 
     /// Follows a new revision of a job. Its later steps may have got another zone.
     pub(crate) fn watch_job(&mut self, job: JobId, at: UnixMs) {
-        self.renew_watch(job, Some(at));
-        if !self.work.watches.is_empty() && self.children_of(job).next().is_some() {
-            self.later_steps(job).into_iter().for_each(|step| self.renew_watch(step, Some(at)));
+        let has_steps = !self.work.watches.is_empty() && self.children_of(job).next().is_some();
+        for job in has_steps.then(|| self.later_steps(job)).into_iter().flatten().chain([job]) {
+            let inherited = self.jobs.get(&job).and_then(|job| self.inherited_deadline(job.head().name));
+            self.renew_watch(job, inherited, Some(at));
         }
     }
 
     /// Follows a new deadline of a folder. `""` stands for all jobs.
     pub(crate) fn watch_folder(&mut self, folder: &str) {
-        for (job, _) in self.jobs.clone().iter().filter(|(_, job)| folder.is_empty() || lies_in(job.head().name, folder)) {
-            self.renew_watch(*job, None);
+        let jobs = self.jobs.clone();
+        let mut of_folders = BTreeMap::new();
+        for head in jobs.values().map(PackedJob::head).filter(|head| folder.is_empty() || lies_in(head.name, folder)) {
+            let inherited = *of_folders.entry(folders_of(head.name).next()).or_insert_with(|| self.inherited_deadline(head.name));
+            self.renew_watch(head.id, inherited, None);
         }
     }
 
-    fn renew_watch(&mut self, id: JobId, set_at: Option<UnixMs>) {
+    fn renew_watch(&mut self, id: JobId, inherited: Option<TimeOfDay>, set_at: Option<UnixMs>) {
         let Some(job) = self.jobs.get(&id).filter(|_| self.level() >= OCCURRENCES) else { return };
-        let Some(time) = self.deadline_of(job) else {
+        let own = job.mentions(FIELD).then(|| job.unpack().spec.notify.finish_by).flatten();
+        let Some(time) = own.or(inherited) else {
             if self.work.watches.contains_key(&id) {
                 self.work.watches.remove(&id);
                 // Its targets get their recovery with the next success.

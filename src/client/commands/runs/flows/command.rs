@@ -16,7 +16,7 @@ use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
-use chrono_flow_model::{JobId, On, RunState};
+use chrono_flow_model::{Cause, JobId, On, RunId, RunState};
 
 use super::{output, tree};
 
@@ -48,7 +48,7 @@ fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
 }
 
 pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait: bool) -> Outcome {
-    let id = look_up(api, screen, typed, Which::InFlow)?;
+    let id = flow_to_resume(api, screen, typed)?;
     let from = from.map(|job| Found::look_up(api, job)).transpose()?;
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
@@ -65,6 +65,15 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
         return output::wait_for_flow(api, screen, &id, Some(&before));
     }
     answer.show(screen, |flow| tree::show(screen, flow, &id))
+}
+
+/// A job means its newest flow. If that was idle, it means the one that keeps the job in trouble.
+fn flow_to_resume(api: &Api, screen: &Screen, typed: &str) -> Result<String, Failure> {
+    let newest = look_up(api, screen, typed, Which::InFlow)?;
+    let Meant::Job(found) = meant(api, typed, Which::InFlow)? else { return Ok(newest) };
+    let cause = newest.parse().ok().and_then(|run| waiting::occurrence(api, RunId(run))?.cause);
+    let last = if cause.is_some_and(|cause| cause == Cause::Idle) { found.last_occurrence(api)? } else { None };
+    Ok(last.map_or(newest, |last| last.run_id.to_string()))
 }
 
 /// A step that has succeeded stays so, even if it cleans up after a parent that runs again.
@@ -84,7 +93,7 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
 /// A resume keeps the parts that have succeeded, although a roll-back may have undone all of them.
 fn warn_of_rolled_back_parts(flow: &Flow) {
     let has_succeeded = |state: &Option<Open<RunState>>| *state == Some(Open::Known(RunState::Succeeded));
-    for roll_back in flow.steps.iter().filter(|step| step.run.as_ref().is_some_and(|it| it.run.started_at.is_some())) {
+    for roll_back in flow.steps.iter().filter(|step| step.has_started()) {
         let failed = roll_back.after.iter().filter(|edge| edge.on == On::Failure.name()).filter_map(|edge| flow.steps.get(edge.step));
         for step in failed.filter(|step| !has_succeeded(&step.state) && step.parts.iter().any(|part| has_succeeded(&part.state))) {
             let (step, roll_back) = (step.name(), roll_back.name());
@@ -97,9 +106,9 @@ fn warn_of_rolled_back_parts(flow: &Flow) {
 /// Waits briefly for the end of the flow.
 pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
-    // Cancelling is idempotent.
-    let cancelled =
-        api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), Some(json!({field!(CancelRun, flow): true}))).repeatable())?;
+    let ask = Ask::send("POST", format!("/runs/{id}/cancel"), Some(json!({field!(CancelRun, flow): true})));
+    // Without the key, a repeated request would also stop the final steps.
+    let cancelled = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
     let (path, has_ended) = (format!("/runs/{id}/flow"), |flow: &Flow| flow.state != RunState::Running);
     let answer = match api.get(path.clone()) {
         // A run that waits for an earlier one has no flow yet. The server has cancelled it by itself.
@@ -108,8 +117,12 @@ pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
         }
         answer => waiting::briefly(api, &path, answer?, has_ended)?,
     };
-    if !has_ended(&answer.read()?) {
+    let flow = answer.read()?;
+    if !has_ended(&flow) {
         note("note: the flow is cancelled, but not all of its commands have stopped yet");
+        if flow.steps.iter().any(|step| step.is_final()) {
+            note("its final steps run after the first cancellation. A second one stops them");
+        }
     }
     answer.show(screen, |flow| tree::show(screen, flow, &id))
 }

@@ -185,6 +185,11 @@ pub fn advise(flow: &Flow, id: &str) {
     let is_deleted = |member: &Member| member.run.reason.as_ref().is_some_and(|reason| *reason == Reason::Deleted);
     if flow.is_resumable && flow.steps.iter().filter_map(|step| step.run.as_ref()).any(is_deleted) {
         note(format_args!("a resume can't run a deleted step. To run the whole flow with today's steps: chrono-flow run repeat {id}"));
+    } else if let Some(step) = flow.steps.iter().find(|step| flow.is_resumable && step.is_final() && step.has_started()) {
+        note(format_args!(
+            "{} may have undone earlier steps. Name the first to repeat: chrono-flow run resume {id} --from STEP",
+            step.name()
+        ));
     } else if flow.is_resumable {
         note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
     }

@@ -69,7 +69,7 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
     let before: Option<Flow> = counting.and_then(|it| waiting::read(api, &format!("/runs/{}/flow", it.run_id)));
     let ask = Ask::send("POST", format!("/runs/{id}/{verb}"), Some(body)).idempotent();
     let answer = api.call(&ask).map_err(Failure::or_server_is_older)?;
-    let RepairedSummary { occurrence, flow_id, stale, paused, reused, defaulted } = answer.read()?;
+    let RepairedSummary { occurrence, flow_id, stale, paused, reused, defaulted, undone_by } = answer.read()?;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
     }
@@ -79,6 +79,9 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
     }
     if !defaulted.is_empty() {
         note(format_args!("warning: the mark has no --value for {}, so later steps get the defaults", defaulted.join(", ")));
+    }
+    if !undone_by.is_empty() {
+        note(format_args!("warning: {} may have undone steps that don't run again. A whole repeat runs them", undone_by.join(", ")));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
