@@ -230,7 +230,8 @@ impl Process {
     fn new(launch: Arc<Launch>, boot_ms: i64, random: &mut Random) -> Process {
         let [lasts_ms, fail_percent, _] = habit(&launch);
         let lasts_ms = (lasts_ms / 2 + random.below(lasts_ms + 1)) as i64;
-        let exit = if random.chance(fail_percent) { Exit::Code(1) } else { Exit::Code(0) };
+        let idle = launch.spec.idle_exit_codes.first().filter(|_| random.chance(50));
+        let exit = Exit::Code(if random.chance(fail_percent) { 1 } else { idle.map_or(0, |code| (*code).into()) });
         let lingers_ms = if random.chance(5) { random.below(2_000) as i64 } else { 0 };
         let ends_at_ms = boot_ms + lasts_ms;
         Process {

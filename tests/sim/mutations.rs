@@ -152,6 +152,10 @@ caught! {
     i7_no_reservation NoReservation by NobodyPassedOver within 12 in flows;
     i8_needs_any_age NeedsAnyAge by NeedsAreMet within 12 in flows;
     i9_resumes_everything ResumesEverything by ResumeKeepsSuccesses within 12 in flows;
+    i10_final_step_too_early FinalStepTooEarly by DoneOnce within (30 to 57) in promises;
+    i10_keeps_final_step KeepsFinalStep by GreenMeansDone within (30 to 57) in promises;
+    i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay within (30 to 57) in promises;
+    i12_steps_scatter StepsScatter by GreenMeansDone within (30 to 57) in promises;
     j1_calendar_changes_at_once CalendarChangesAtOnce by NoFireInThePast within 6 in calendars;
     j1_calendar_leaves_timers CalendarLeavesTimers by MovesBackInTime | MovesOnce within 6 in calendars;
     j2_forgets_moves ForgetsMoves by MovesOnce within 6 in calendars;
@@ -171,5 +175,7 @@ caught! {
     k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within (59 to 60) in promises;
     k4_repairs_twice RepairsTwice by DoneOnce within 24 in promises;
     k5_needs_any_day NeedsAnyDay by RightDay within 24 in promises;
+    k6_deadline_ignores_open DeadlineIgnoresOpen by NotDoneIsTold within (30 to 57) in promises;
+    k6_deadline_stays DeadlineStays by OneAnswer within (30 to 57) in promises;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

@@ -363,7 +363,7 @@ impl Sim {
                 self.check_is_on(&started.launch);
                 self.check_locks(index, &started.launch);
                 let now = self.now();
-                self.observer.iter_mut().for_each(|observer| observer.started(now, &started));
+                self.observer.iter_mut().for_each(|observer| observer.started(now, &self.workers[index].name.0, &started));
             }
             Event::NotStarted(run, epoch) => {
                 self.trace("not started", run.0.as_u64_pair().1, epoch);

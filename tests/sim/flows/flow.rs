@@ -154,6 +154,7 @@ impl Flow {
             On::Success => self.has_cause(*parent),
             On::Failure => self.steps[parent].whole.has_failed(),
             On::Done => true,
+            On::FlowFailure | On::FlowEnd => unreachable!("only the histories of the four promises have final steps"),
         })
     }
 
@@ -181,6 +182,7 @@ impl Flow {
             On::Success => self.steps[parent].whole.has_succeeded(),
             On::Failure => self.steps[parent].whole.has_failed(),
             On::Done => true,
+            On::FlowFailure | On::FlowEnd => unreachable!("only the histories of the four promises have final steps"),
         });
         if !run.state.is_final() {
             check!(EdgesHold, edges_hold && !step.is_orphan && !self.is_cancelled, "job {job} must not run: {self:#?}");

@@ -18,6 +18,8 @@ use super::jobs::TARGETS;
 use super::observer::Observer;
 
 const END_MS_MAX: u64 = 400_000;
+/// A new leader has judged a deadline within this time.
+const JUDGING_MS: u64 = 8_000;
 /// Some histories go on until a job counts as hanging.
 const LONG_EVERY: u64 = 59;
 const LONG_MS: u64 = 350_000;
@@ -33,6 +35,10 @@ impl Sim {
         }
         self.let_work_end().await;
         self.store.lock().unwrap().is_instant = true;
+        if super::is_steered(self.seed) {
+            self.observer.as_mut().unwrap().story.deadlines_until = self.now().0;
+            self.run_until(self.now_ms + JUDGING_MS).await;
+        }
         let query = OccurrenceQuery { until: Some(self.now()), limit: 1_000, ..OccurrenceQuery::default() };
         let before = self.look(query.clone()).await;
         for id in self.members() {

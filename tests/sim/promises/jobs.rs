@@ -1,7 +1,8 @@
 //! Random jobs with all fields, as users write them.
 
 use chrono_flow_model::jobs::rules;
-use chrono_flow_model::{JobSpec, UnixMs};
+use chrono_flow_model::schedule::LocalClock;
+use chrono_flow_model::{Edge, JobSpec, On, UnixMs};
 use serde_json::{Value, json};
 
 use crate::random::Random;
@@ -143,4 +144,24 @@ fn notify(random: &mut Random, place: usize) -> Value {
     });
     add_some(random, &mut notify, 12, rare);
     notify
+}
+
+/// Gives most jobs of a flow a deadline in the next seconds. The root comes first.
+pub fn add_deadlines(random: &mut Random, now: UnixMs, flow: &mut [JobSpec]) {
+    let clock = LocalClock::of(&flow[0]);
+    for spec in flow {
+        spec.notify.finish_by = random.chance(70).then(|| clock.time(now + random.pick(&[7_000, 11_000, 16_000])));
+    }
+}
+
+/// Lets some jobs of a flow be idle, makes its last steps final ones, and may keep it on one worker.
+pub fn steer(random: &mut Random, flow: &mut [JobSpec]) {
+    let root = flow[0].name.clone();
+    flow[0].same_worker = flow[0].fan_out.is_none() && random.chance(40);
+    for spec in flow.iter_mut().filter(|spec| spec.http.is_none()) {
+        spec.idle_exit_codes.extend(random.chance(30).then_some(9));
+    }
+    for spec in flow[1..].iter_mut().rev().take(random.pick(&[0, 1, 1, 2])) {
+        spec.after = vec![Edge { job: root.clone(), on: random.pick(&[On::FlowEnd, On::FlowEnd, On::FlowFailure]) }];
+    }
 }

@@ -36,6 +36,11 @@ const OF_CLUSTERS: [Trouble; 6] = {
     [CutsOneWay, HearsOnlyTheOldLeader, ControllersClock, StartsByAnotherTime, SetsClockWhileAsking, WipesController]
 };
 
+/// Whether a history has deadlines, final steps, idle runs and `same_worker`. The seeds in between keep their rare meetings.
+fn is_steered(seed: u64) -> bool {
+    (30..58).contains(&seed) || seed >= 2 * STAYS_FROM
+}
+
 pub fn live(seed: u64) -> Coverage {
     judge(seed, Storm::of_environment())
 }
@@ -125,7 +130,7 @@ fn rare_histories_keep_the_promises() {
         318, 342, 559, 614, 618, 619, 773, 1078, 1150, 1199, 1219, 1231, 1401, 1502, 1558, 1667, 1703, 1709, 1771, 1927, 2000, 2002, 2314,
         2335, 2680, 2696, 2736, 2842, 2883, 10092, 10231, 20677, 21034, 21126, 21360, 21643, 21719, 22035, 22262, 23652, 23807, 23980,
         25108, 26510, 26642, 26766, 27866, 28644, 29720, 30548, 30732, 30754, 32933, 35964, 36635, 37018, 37225, 39880, 40409, 43780,
-        44232, 46254, 47954, 55195, 55985, 56963, 89474, 90204, 90270, 91116, 91939,
+        44232, 46254, 47954, 55195, 55985, 56963, 89474, 90204, 90270, 91116, 91939, 201033, 201094,
     ];
     assert_eq!(Vec::from_iter(SEEDS.iter().filter(|seed| catch_unwind(|| live(**seed)).is_err())), [&0; 0]);
 }

@@ -46,7 +46,7 @@ pub struct Request {
 }
 
 impl Observer {
-    pub fn started(&mut self, now: UnixMs, Started { launch, exit, .. }: &Started) {
+    pub fn started(&mut self, now: UnixMs, worker: &str, Started { launch, exit, .. }: &Started) {
         let variable = |name: &str| launch.spec.parameters.get(&format!("CHRONO_FLOW_{name}")).cloned().flatten();
         let number = |name| variable(name).map(|text| text.parse().unwrap());
         let due = launch.origin.scheduled_at;
@@ -60,6 +60,8 @@ impl Observer {
             date: variable("DATE").or_else(|| Some(LocalClock::of(&launch.spec).date(due).to_string())),
             flow: variable("FLOW_ID"),
             shard: number("SHARD").zip(number("SHARDS")),
+            worker: Some(worker.into()),
+            result: variable("RESULT"),
             started: now.0,
             ..Command::default()
         });
@@ -71,7 +73,8 @@ impl Observer {
             command.ended = now.0;
             if let Some(Exit::Code(code)) = exit.get() {
                 let is_success = launch.spec.success_exit_codes.iter().any(|it| i32::from(*it) == *code);
-                command.end = if is_success { End::Succeeded } else { End::Failed };
+                command.is_idle = launch.spec.idle_exit_codes.iter().any(|it| i32::from(*it) == *code);
+                command.end = if is_success || command.is_idle { End::Succeeded } else { End::Failed };
             }
             // A process that is killed with its machine drops its end.
             exit.get().is_none() && Arc::strong_count(exit) > 1
@@ -100,6 +103,10 @@ impl Observer {
                     event: if is_ping { "ping" } else { event.name() }.into(),
                     job: run.job_id.0,
                     due: run.scheduled_at.0,
+                    deadline: match ledger.detail(message, run).map(|detail| (&detail.remark, detail.alarm_since)) {
+                        Some((Some(ledger::Remark::Deadline(judged)), None)) if *event == Event::Overdue => Some(judged.day.deadline.0),
+                        _ => None,
+                    },
                     is_of_backfill: ledger
                         .detail(message, run)
                         .is_some_and(|detail| detail.backfill.is_some() && detail.remark.iter().any(|it| it.is_notice())),

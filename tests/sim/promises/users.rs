@@ -146,6 +146,10 @@ impl User<'_> {
             specs.push(jobs::job(&mut self.random, self.now, &name, &names, &others));
             names.push(name);
         }
+        if super::is_steered(self.sim.seed) {
+            jobs::add_deadlines(&mut self.random, self.now, &mut specs);
+            jobs::steer(&mut self.random, &mut specs);
+        }
         let root = specs.remove(0);
         let rule = self.folder(None);
         self.send(if specs.is_empty() { "POST /jobs" } else { "POST /jobs/batch" }, async move |engine| {
@@ -259,16 +263,25 @@ impl User<'_> {
         let me = self.with_key();
         let times = scheduled_at.0..=scheduled_at.0;
         self.job = Some(job_id);
+        let mut steps = vec![job_id];
+        if super::is_steered(self.sim.seed) && self.random.chance(30) {
+            let ledger = &self.sim.witness.ledger;
+            steps.extend(any(&mut self.random, ledger.later_steps(ledger.root_of(job_id))).filter(|other| *other != job_id));
+        }
         let (route, ask, request) = match self.random.below(12) {
             0 => ("POST /runs/{run}/repeat", Ask::Redo, RepairRequest::Repeat),
-            1 => ("POST /runs/{run}/repeat", Ask::Redo, RepairRequest::RepeatFrom(job_id)),
-            2 => ("POST /runs/{run}/repeat", Ask::RedoOnly, RepairRequest::RepeatOnly(job_id)),
+            1 => ("POST /runs/{run}/repeat", Ask::Redo, RepairRequest::RepeatFrom(steps)),
+            2 => ("POST /runs/{run}/repeat", Ask::RedoOnly, RepairRequest::RepeatOnly(steps)),
             3..=4 => {
                 let values = Values::from_iter(self.random.chance(20).then(|| ("A".into(), "by hand".into())));
-                ("POST /runs/{run}/mark-done", Ask::MarkDone, RepairRequest::MarkDone { reason: "by hand".into(), values })
+                (
+                    "POST /runs/{run}/mark-done",
+                    Ask::MarkDone,
+                    RepairRequest::MarkDone { steps: Vec::new(), reason: "by hand".into(), values },
+                )
             }
             choice => {
-                let from = (choice == 5).then_some(job_id);
+                let from = (choice == 5 || choice < 9 && super::is_steered(self.sim.seed)).then_some(job_id);
                 if from.is_some() {
                     self.means(Ask::Redo, times);
                 }

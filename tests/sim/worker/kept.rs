@@ -58,7 +58,9 @@ impl Retired {
     pub fn hand_over(&mut self, past: &mut Past, runs: &mut Runs, keep_ms: u64, now: Now) {
         let taken = self.taken.insert(BTreeMap::new());
         for (token, run) in &self.guardian.kept {
-            taken.extend(past.take_over(run.launch.run, &KeptJob::of(&run.launch.spec), runs).map(|(theirs, _)| (*token, (theirs, 0))));
+            let Some((theirs, _)) = past.take_over(run.launch.run, &KeptJob::of(&run.launch.spec), runs) else { continue };
+            taken.insert(*token, (theirs, 0));
+            runs.kept_event(now, theirs, KeptEvent::IdlesWith(run.launch.spec.idle_exit_codes.clone()));
         }
         self.guardian.kept.retain(|token, _| taken.contains_key(token));
         self.guardian.processes.retain(|token, _| taken.contains_key(token));

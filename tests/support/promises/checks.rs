@@ -42,27 +42,28 @@ impl Story {
         (0..self.messages.len()).for_each(|number| checks.message(&self.messages[number], &self.messages[..number]));
         look.occurrences.iter().for_each(|shown| checks.occurrence(shown));
         self.jobs.keys().filter(|job| truth.deleted_at(**job).is_none()).for_each(|job| checks.health(*job));
+        self.jobs.keys().for_each(|job| checks.deadline(*job));
         self.looks.iter().for_each(|other| checks.same(other));
         checks.findings.into_iter().collect()
     }
 }
 
-struct Checks<'a> {
-    truth: &'a Truth<'a>,
+pub(super) struct Checks<'a> {
+    pub truth: &'a Truth<'a>,
     look: &'a Look,
     shown: BTreeSet<&'a Shown>,
     findings: BTreeSet<Finding>,
 }
 
 impl<'a> Checks<'a> {
-    fn demand(&mut self, holds: bool, promise: Promise, (job, due): (i64, Ms), text: &'static str) {
+    pub fn demand(&mut self, holds: bool, promise: Promise, (job, due): (i64, Ms), text: &'static str) {
         if !holds && (promise == GreenMeansDone || self.truth.is_on_record(due)) {
             self.findings.insert(Finding { promise, text, job, due });
         }
     }
 
     /// Newest first.
-    fn shown_of(&self, job: i64) -> Vec<&'a Shown> {
+    pub fn shown_of(&self, job: i64) -> Vec<&'a Shown> {
         self.shown.iter().rev().copied().filter(|it| it.job == job).collect()
     }
 
@@ -72,7 +73,8 @@ impl<'a> Checks<'a> {
 
     fn may_announce(&self, job: i64, due: Ms, at: Ms) -> bool {
         let is_green = |job| self.is_green(job, due, Proof::By(at));
-        is_green(job) || !self.truth.is_needed(job) && self.truth.flow(job).any(is_green)
+        let is_idle = self.truth.is_idle(job, due, Proof::By(at)) || self.truth.is_left_out(job, due);
+        is_green(job) || is_idle || !self.truth.is_needed(job) && self.truth.flow(job).any(is_green)
     }
 
     fn command(&mut self, command: &Command) {
@@ -85,9 +87,14 @@ impl<'a> Checks<'a> {
         self.demand(has_run || is_selected_anew, OneAnswer, work, "a command ran, and no occurrence says so");
 
         for (parent, _) in truth.edges[&job].iter().filter(|(_, on)| *on == "success" && !truth.is_asked(&[Ask::RunAlone], job, due)) {
-            let is_free = truth.has_succeeded(*parent, due, Proof::By(command.started));
+            let is_free = truth.has_succeeded(*parent, due, Proof::By(command.started)) && truth.has_found_work(*parent, due);
             self.demand(is_free, GreenMeansDone, work, "a step started without the success of its parent");
         }
+
+        if truth.stage(job) > 0 {
+            self.final_step(command);
+        }
+        self.same_worker(command);
 
         let is_earlier = |it: &&&Command| it.started < command.started && it.shard == command.shard && !it.was_given_up;
         for earlier in truth.tries(job, due).iter().filter(is_earlier) {
@@ -99,7 +106,13 @@ impl<'a> Checks<'a> {
                 .any(|it| it.shard.is_none() && earlier.shard.is_some() && (earlier.ended..command.started).contains(&it.started));
             let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow && !is_replaced
                 || truth.is_done(root, due, Proof::Certain(command.started));
-            self.demand(!was_done || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due), DoneOnce, work, "work was done again, unasked");
+            let follows_mark = truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone], job, due);
+            self.demand(
+                !was_done || follows_mark || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due),
+                DoneOnce,
+                work,
+                "work was done again, unasked",
+            );
         }
 
         let time = command.moved_from.unwrap_or(due);
@@ -143,8 +156,9 @@ impl<'a> Checks<'a> {
             }
             let is_done = |it: &Shown| truth.is_done(needed, it.due, Proof::By(command.started));
             // A repair hides whether the time was passed over before.
-            let is_passed =
-                |it: &Shown| it.is_repaired || it.result == "excused" && (it.cause == "calendar" || GAVE_WAY.contains(&&*it.cause));
+            let is_passed = |it: &Shown| {
+                it.is_repaired || it.cause == "idle" || it.result == "excused" && (it.cause == "calendar" || GAVE_WAY.contains(&&*it.cause))
+            };
             let awaited = earlier.into_iter().find(|it| is_done(it) || !is_passed(it));
             let has_gap = truth.story.gaps.iter().any(|gap| *gap.start() <= time && awaited.is_none_or(|it| it.due <= *gap.end()));
             self.demand(awaited.is_some_and(is_done) || has_gap, RightDay, (command.job, command.due), "`needs` was met by the wrong time");
@@ -159,6 +173,7 @@ impl<'a> Checks<'a> {
         truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due).any(|due| {
             truth.is_done(told.job, due, Proof::By(at))
                 || !truth.is_needed(told.job) && truth.is_done(truth.root(told.job), due, Proof::By(at))
+                || self.is_ended_by_idle(told, due, at)
                 || is_alone(told.due) && self.may_announce(told.job, due, at)
         })
     }
@@ -201,9 +216,13 @@ impl<'a> Checks<'a> {
         let truth = self.truth;
         let work @ (job, due) = (shown.job, shown.due);
         let covered = || truth.flow(job).filter(|step| *step == job || job == truth.root(job));
+        if truth.stage(job) == Truth::AT_END {
+            self.flow_end(shown);
+        }
         if shown.result == "done" {
             let proof = if truth.is_on_record(due) { Proof::Last } else { Proof::By(Ms::MAX) };
-            return self.demand(self.is_green(job, due, proof), GreenMeansDone, work, "it is shown as done, and is not");
+            let is_true = self.is_green(job, due, proof) || shown.cause == "idle" && truth.is_idle(job, due, proof);
+            return self.demand(is_true, GreenMeansDone, work, "it is shown as done, and is not");
         }
         if shown.result == "unknown" && Some(due) <= truth.story.outage_end {
             let is_in_folder = truth.specs(truth.root(job)).chain(truth.specs(job)).any(|spec| spec["name"].to_string().contains('/'));
@@ -228,6 +247,7 @@ impl<'a> Checks<'a> {
             "calendar" => any_spec(|spec| spec["calendar"].is_string()),
             "deleted" => truth.flow(job).any(|it| truth.deleted_at(it).is_some()),
             "overlap" | "replaced" => any_spec(|spec| spec["overlap"].as_str().is_some_and(|it| it != "allow")),
+            "idle" => truth.is_left_out(job, due),
             "not_needed" => !truth.is_needed(job),
             _ => true,
         };
@@ -258,7 +278,7 @@ impl<'a> Checks<'a> {
             self.demand_told((job, oldest.due), "failure", oldest.due - AHEAD_MS..=Ms::MAX, "failures in a row were not told");
         }
         if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused" || it.is_repaired).zip(self.look.failures.get(&job)) {
-            let is_well = newest.result == "done" && !newest.is_manual && Some(newest.due) > after_gaps;
+            let is_well = newest.result == "done" && newest.cause != "idle" && !newest.is_manual && Some(newest.due) > after_gaps;
             let agrees = if is_well { *metric == 0 } else { *metric >= failed.len() as u64 };
             self.demand(agrees, OneAnswer, (job, newest.due), "the metric and the occurrences disagree");
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::checks::{Checks, Promise::*};
 use super::story::{Ms, Shown};
-use super::truth::{Proof, Truth};
+use super::truth::{AHEAD_MS, Proof, Truth};
 
 /// The clocks of workers and controllers can differ by this much.
 const SKEW_MS: Ms = 1_000;
@@ -23,7 +23,8 @@ impl Checks<'_> {
     pub fn deadline(&mut self, job: i64) {
         let truth = self.truth;
         let story = truth.story;
-        let is_whole = truth.flow(job).all(|it| truth.deleted_at(it).is_none()) && story.gaps.is_empty() && story.outage_end.is_none();
+        let has_one_ledger = story.outage_end < Some(story.jobs[&job][0].at + AHEAD_MS);
+        let is_whole = truth.flow(job).all(|it| truth.deleted_at(it).is_none()) && story.gaps.is_empty() && has_one_ledger;
         let Some(deadline) = deadline_of(truth, job).filter(|at| is_whole && *at < story.deadlines_until) else { return };
         let scheduled = Vec::from_iter(self.shown_of(job).into_iter().filter(|it| !it.is_manual));
         let of_day = Vec::from_iter(scheduled.iter().copied().filter(|it| it.due < deadline));

@@ -29,6 +29,8 @@ pub struct Story {
     pub gaps: Vec<RangeInclusive<Ms>>,
     /// Jobs fire again after this time, if all controllers have lost their disks.
     pub outage_end: Option<Ms>,
+    /// The messages about all deadlines before this time have arrived.
+    pub deadlines_until: Ms,
 }
 
 #[derive(Debug)]
@@ -78,6 +80,10 @@ pub struct Command {
     pub started: Ms,
     pub ended: Ms,
     pub end: End,
+    /// It has succeeded with one of its `idle_exit_codes`.
+    pub is_idle: bool,
+    pub worker: Option<String>,
+    pub result: Option<String>,
     /// Its run was given up or stopped before its end was known, so its work may be tried again.
     pub was_given_up: bool,
 }
@@ -99,6 +105,8 @@ pub struct Message {
     pub event: String,
     pub job: i64,
     pub due: Ms,
+    /// The deadline of `finish_by` that it tells as missed. None in a reminder.
+    pub deadline: Option<Ms>,
     pub is_of_backfill: bool,
 }
 

@@ -42,6 +42,8 @@ impl Story {
 }
 
 impl<'a> Truth<'a> {
+    pub const AT_END: u8 = 2;
+
     pub fn of(story: &'a Story) -> Truth<'a> {
         let names = story.jobs.iter().flat_map(|(job, all)| all.iter().filter_map(|it| Some((it.spec["name"].as_str()?, *job))));
         let ids = BTreeMap::from_iter(names);
@@ -85,7 +87,30 @@ impl<'a> Truth<'a> {
 
     /// Whether a step has to run in a flow without failures.
     pub fn is_needed(&self, job: i64) -> bool {
-        self.edges[&job].iter().all(|(parent, on)| *on == "done" || *on == "success" && self.is_needed(*parent))
+        self.edges[&job].iter().all(|(parent, on)| ["done", "flow_end"].contains(on) || *on == "success" && self.is_needed(*parent))
+    }
+
+    /// 0 for an ordinary step.
+    pub fn stage(&self, job: i64) -> u8 {
+        match self.edges[&job].first() {
+            Some((_, "flow_failure")) => 1,
+            Some((_, "flow_end")) => Truth::AT_END,
+            _ => 0,
+        }
+    }
+
+    pub fn has_idled(&self, job: i64, due: Ms) -> bool {
+        self.tries(job, due).iter().any(|it| it.is_idle)
+    }
+
+    /// Whether an idle command before this step may have excused it.
+    pub fn is_left_out(&self, job: i64, due: Ms) -> bool {
+        self.stage(job) == 0 && self.edges[&job].iter().any(|(parent, _)| self.has_idled(*parent, due) || self.is_left_out(*parent, due))
+    }
+
+    /// Whether a command or a person has done more than to look.
+    pub fn has_found_work(&self, job: i64, due: Ms) -> bool {
+        self.tries(job, due).iter().any(|it| it.end == End::Succeeded && !it.is_idle) || self.is_asked(&[Ask::MarkDone], job, due)
     }
 
     /// Whether all parts of a job have succeeded, without regard to later steps.
@@ -120,6 +145,15 @@ impl<'a> Truth<'a> {
 
     /// Whether the occurrence is done. That of a root includes its steps.
     pub fn is_done(&self, job: i64, due: Ms, proof: Proof) -> bool {
+        self.has_found_work(job, due) && self.is_done_without(job, due, proof, |_| false)
+    }
+
+    /// Whether all is done but the steps that had nothing to do.
+    pub fn is_idle(&self, job: i64, due: Ms, proof: Proof) -> bool {
+        self.flow(job).any(|step| self.has_idled(step, due)) && self.is_done_without(job, due, proof, |step| self.is_left_out(step, due))
+    }
+
+    fn is_done_without(&self, job: i64, due: Ms, proof: Proof, is_excused: impl Fn(i64) -> bool) -> bool {
         if !self.has_succeeded(job, due, proof) {
             return false;
         }
@@ -145,7 +179,7 @@ impl<'a> Truth<'a> {
             !is_gone(step) && self.edges[&step].iter().any(|(parent, _)| is_gone(*parent))
         };
         let mut needed = joined.into_iter().filter(|step| *step != job && (self.is_needed(*step) || is_begun(*step) || is_orphan(*step)));
-        needed.all(|step| self.has_succeeded(step, due, proof) && (proof != Proof::Last || is_fresh(step)))
+        needed.all(|step| is_excused(step) || self.has_succeeded(step, due, proof) && (proof != Proof::Last || is_fresh(step)))
     }
 
     /// Whether the last try of some part has failed by itself. Returns its end.
