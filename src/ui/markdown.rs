@@ -1,17 +1,20 @@
 //! Shows a description as Markdown. All tags come from this file: HTML stays text, an image becomes a link, and line breaks stay.
 
+use std::ops::Range;
+
 use maud::{Markup, html};
-use pulldown_cmark::{Event, LinkType, Options, Parser, Tag, TextMergeStream};
+use pulldown_cmark::{Event, LinkType, Options, Parser, Tag, TagEnd, TextMergeStream};
 
 use crate::widgets::linked;
 
 const SCHEMES: [&str; 3] = ["https://", "http://", "mailto:"];
-/// Of a longer text, only the first block is open.
+/// Of a longer text, only the first block is open, with its heading.
 const OPEN_LINES_MAX: usize = 6;
 
 pub fn description(text: &str) -> Markup {
     let blocks = blocks(text.trim());
-    let (open, folded) = blocks.split_at(if text.lines().count() > OPEN_LINES_MAX { blocks.len().min(1) } else { blocks.len() });
+    let first = if text.trim_start().starts_with('#') { 2 } else { 1 };
+    let (open, folded) = blocks.split_at(if text.lines().count() > OPEN_LINES_MAX { blocks.len().min(first) } else { blocks.len() });
     html! {
         div.description {
             @for block in open { (block) }
@@ -24,7 +27,12 @@ fn blocks(text: &str) -> Vec<Markup> {
     let mut blocks = Vec::new();
     // The open tags, each with its content so far.
     let mut open: Vec<(Tag, Markup)> = Vec::new();
-    for event in TextMergeStream::new(Parser::new_ext(text, Options::ENABLE_TABLES)) {
+    let parser = Parser::new_ext(text, Options::ENABLE_TABLES);
+    // A line such as `[owner]: alice` defines a link, and would vanish.
+    let definitions = parser.reference_definitions().iter().map(|(_, it)| it);
+    let mut notes = Vec::from_iter(definitions.filter(|it| !is_allowed(&it.dest)).map(|it| it.span.clone()));
+    notes.sort_by_key(|span| span.start);
+    for event in TextMergeStream::new(parser.into_offset_iter().map(|(event, span)| as_typed(event, text, span))) {
         let piece = match event {
             Event::Start(tag) => {
                 open.push((tag, html! {}));
@@ -43,7 +51,30 @@ fn blocks(text: &str) -> Vec<Markup> {
             None => blocks.push(piece),
         }
     }
+    blocks.extend(notes.into_iter().map(|span| html! { p { (&text[span]) } }));
     blocks
+}
+
+/// Plain descriptions have paths, schedules and commands. This gives back the characters that Markdown would take from them.
+fn as_typed<'a>(event: Event<'a>, text: &'a str, span: Range<usize>) -> Event<'a> {
+    let [before, own, after] = [&text[..span.start], &text[span.clone()], &text[span.end..]];
+    let is_prose = || {
+        let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '/';
+        let inner = own.trim_start_matches(['*', '_']);
+        !before.ends_with(is_in_word) && !inner.starts_with(['/', '.']) && !after.trim_start_matches('.').starts_with(is_in_word)
+    };
+    match event {
+        Event::Start(Tag::Emphasis) | Event::End(TagEnd::Emphasis) if !is_prose() => Event::Text(own.get(..1).unwrap_or("*").into()),
+        Event::Start(Tag::Strong) | Event::End(TagEnd::Strong) if !is_prose() => Event::Text(own.get(..2).unwrap_or("**").into()),
+        Event::Text(rest) if before.ends_with('\\') && own.starts_with(['\\', ';', '%', '$', '"']) => {
+            Event::Text(format!("\\{rest}").into())
+        }
+        event => event,
+    }
+}
+
+fn is_allowed(address: &str) -> bool {
+    SCHEMES.iter().any(|scheme| address.to_ascii_lowercase().starts_with(scheme))
 }
 
 fn may_link(around: &[(Tag, Markup)]) -> bool {
@@ -64,7 +95,7 @@ fn element(tag: &Tag, content: &Markup, around: &[(Tag, Markup)]) -> Markup {
             Tag::Item => { li { (content) } }
             Tag::Emphasis => { em { (content) } }
             Tag::Strong => { strong { (content) } }
-            Tag::Table(_) => { table { (content) } }
+            Tag::Table(_) => { table tabindex="0" { (content) } }
             Tag::TableHead | Tag::TableRow => { tr { (content) } }
             Tag::TableCell => { @if is_heading { th { (content) } } @else { td { (content) } } }
             Tag::Link { link_type: LinkType::Email, dest_url, .. } if may_link(around) => { (link(&format!("mailto:{dest_url}"), content)) }
@@ -76,9 +107,8 @@ fn element(tag: &Tag, content: &Markup, around: &[(Tag, Markup)]) -> Markup {
 
 /// Any other address stays text.
 fn link(address: &str, content: &Markup) -> Markup {
-    let is_allowed = SCHEMES.iter().any(|scheme| address.to_ascii_lowercase().starts_with(scheme));
     html! {
-        @if is_allowed { a href=(address) rel="noreferrer" { @if content.0.trim().is_empty() { (address) } @else { (content) } } }
+        @if is_allowed(address) { a href=(address) rel="noreferrer" { @if content.0.trim().is_empty() { (address) } @else { (content) } } }
         @else { (content) " (" (address) ")" }
     }
 }
@@ -92,6 +122,8 @@ mod tests {
         for (text, shown) in [
             ("one\ntwo_or_more", "<p>one\ntwo_or_more</p>"),
             ("# A\n2. `<b>` **c**", "<p><strong>A</strong></p><ol start=\"2\"><li><code>&lt;b&gt;</code> <strong>c</strong></li></ol>"),
+            (r"*/5 and */10, /a/*/b/*.log, \\srv\a, __init__.py", r"<p>*/5 and */10, /a/*/b/*.log, \\srv\a, __init__.py</p>"),
+            ("[owner]: alice", "<p>[owner]: alice</p>"),
             ("<script>a</script>", "<p>&lt;script&gt;a&lt;/script&gt;</p>"),
             ("a <img src=x>", "<p>a &lt;img src=x&gt;</p>"),
             ("[a](JavaScript:b) [c](//d)", "<p>a (JavaScript:b) c (//d)</p>"),

@@ -40,7 +40,7 @@ fn no_row_is_green_after_a_failed_night() {
     for command in ["job show a/root", "run show a/root", "job history a/root", "job history --folder a --result failed --since 1d"] {
         has(&shell.ok(&words(command)), &[due, "Its step `b/load` failed."]);
     }
-    has(&shell.ok(&words("job history a/root")), &["FLOW     ✓  X\na/root   ✓  ✓\nb/load   ✓  X\nc/pay    ✓  !\n"]);
+    has(&shell.ok(&words("job history a/root")), &["FLOW ✓ X", "a/root ✓ ✓", "b/load ✓ X", "c/pay ✓ !"]);
     has(&shell.ok(&words("job history a/root --list")), &[root["run_id"].as_str().unwrap(), "DAY=tue"]);
     assert_eq!(shell.json(&words("job history a/root -n 1")), json!([root]));
     assert_eq!(shell.json(&words("job history --result missed,failed")).as_array().unwrap().len(), 3);

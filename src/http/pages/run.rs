@@ -11,7 +11,9 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::why::is_worth_resuming;
-use chrono_flow_model::{BackfillRequest, Flow, JobRecord, Occurrence, Only, Overlap, Run, RunId, RunState};
+use chrono_flow_model::{
+    BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState,
+};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::run::{Excerpt, day};
 use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
@@ -69,7 +71,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let only = if run.skipped_count > Some(1) { Only::All } else { Only::Missing };
     let gap = BackfillRequest { from: run.scheduled_at, until: run.scheduled_at + 1, only, parallel_max: 1, dry_run: true };
     let is_open_to_backfill = run.state == RunState::Skipped && context.engine.would_backfill(run.job_id, gap).await;
+    let unmet = occurrences.iter().filter(|it| !it.verdict().is_success() && occurrences[0].result != OccurrenceResult::Failed);
+    let deadlines = unmet.filter_map(|it| context.engine.deadline(it.job_id));
     let page = RunPage {
+        overdue: deadlines.filter(|it| it.state == DeadlineState::Overdue).collect(),
         run: &run,
         spec,
         job,

@@ -3,13 +3,11 @@
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{icon, mark, number, prose};
+use crate::widgets::{icon, mark, number, parameters, prose};
 use chrono_flow_api::grid::folds;
 use chrono_flow_model::fates::step_of;
 use chrono_flow_model::runs::ending::{capital, note, span};
 use chrono_flow_model::{Cause, Concern, Fates, Occurrence, OccurrenceResult, Run, RunState, Verdict};
-
-use super::runs::parameters;
 
 pub const ROWS_MAX: usize = 20;
 

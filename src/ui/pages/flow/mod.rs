@@ -18,7 +18,7 @@ use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, Trigger, UnixMs, Verdict};
 
 use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
-use time_line::{NOT_NEEDED, PENDING, time_line, times};
+use time_line::{IDLE, NOT_NEEDED, PENDING, time_line, times};
 
 pub use grid::grid;
 pub use picture::{after, condition, is_final, labels, role};
@@ -93,14 +93,18 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
     if flow.steps.len() < 2 {
         return html! {};
     }
-    let unneeded = unneeded(flow);
+    let verdicts = verdicts(flow);
+    // These were skipped only because a failure did not happen, or because there was nothing to do.
+    let unneeded = Vec::from_iter(verdicts.iter().map(|verdict| matches!(*verdict, Verdict::NOT_NEEDED | Verdict::AFTER_IDLE)));
     let nodes: Vec<Node> = flow.steps.iter().zip(&unneeded).map(|(step, is_unneeded)| node_of_run(step, *is_unneeded, flow, now)).collect();
     let failed = flow.steps.iter().zip(&nodes).filter(|(step, _)| step.state.is_some_and(RunState::is_failure));
     html! {
         section.flow aria-labelledby="flow" {
             header {
                 h2 #flow { "Flow" }
-                @if flow.state == RunState::Lost { (mark("lost", "The history lacks some steps")) } @else { (state(flow.state)) }
+                @if flow.state == RunState::Lost { (mark("lost", "The history lacks some steps")) }
+                @else if flow.state == RunState::Succeeded && Verdict::of_flow(&verdicts).is_idle() { (mark("intended", IDLE)) }
+                @else { (state(flow.state)) }
                 @if flow.resumes > 0 { span.muted { "after " (flow.resumes) (plural(flow.resumes, " repair", " repairs")) } }
                 @if !flow.state.is_final() { div.actions { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) } }
             }
@@ -115,14 +119,12 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
     }
 }
 
-/// For each step, whether it was skipped only because a failure did not happen, or because there was nothing to do.
-fn unneeded(flow: &Flow) -> Vec<bool> {
+fn verdicts(flow: &Flow) -> Vec<Verdict> {
     let own = |step: &Step| match (&step.run, step.state) {
         (Some(run), _) => Verdict::of_run(run),
         (None, state) => state.map_or(Verdict::OPEN, |state| Verdict::of_try(state, None, state != RunState::Skipped)),
     };
-    let verdicts = Verdict::of_steps(flow.steps.iter().map(|step| (own(step), &step.after[..])));
-    verdicts.into_iter().map(|verdict| matches!(verdict, Verdict::NOT_NEEDED | Verdict::AFTER_IDLE)).collect()
+    Verdict::of_steps(flow.steps.iter().map(|step| (own(step), &step.after[..])))
 }
 
 /// Names the steps that have succeeded after a failure, such as a clean-up. A user may expect that a resume repeats them.
@@ -152,7 +154,7 @@ fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) 
     let words = match (step.state.map(word), ran) {
         _ if is_unneeded => NOT_NEEDED.to_owned(),
         _ if step.run.as_ref().is_some_and(|run| run.trigger == Trigger::MarkDone) => "Marked as done".to_owned(),
-        _ if step.run.as_ref().is_some_and(Run::is_idle) => "Nothing to do".to_owned(),
+        _ if step.run.as_ref().is_some_and(Run::is_idle) => IDLE.to_owned(),
         (None, _) if flow.state.is_final() => "Not in the history".to_owned(),
         (None, _) => PENDING.to_owned(),
         (Some(word), _) if good > 0 && good == step.parts.len() => format!("{word} · all {good}"),
@@ -161,5 +163,6 @@ fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) 
         (Some(word), None) => word.to_owned(),
     };
     let link = step.run.as_ref().map(|run| format!("/ui/runs/{}", run.id)).or(step.job_id.map(|id| format!("/ui/jobs/{id}")));
-    Node { name: step.job_name.as_deref(), link, after: &step.after, mark: grid::mark_of(step.state.filter(|_| !is_unneeded)), words }
+    let mark = if words == IDLE { "intended" } else { grid::mark_of(step.state.filter(|_| !is_unneeded)) };
+    Node { name: step.job_name.as_deref(), link, after: &step.after, mark, words }
 }

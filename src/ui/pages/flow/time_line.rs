@@ -9,6 +9,7 @@ use chrono_flow_model::{Flow, Step, UnixMs};
 use super::picture::{HIDDEN, Node, role};
 
 pub const PENDING: &str = "Not its turn yet";
+pub const IDLE: &str = "Idle";
 pub const NOT_NEEDED: &str = "Not needed";
 
 /// The instants at which the turn of a step came, at which it started, and at which it ended. The present stands for those to come.
@@ -50,7 +51,7 @@ pub fn time_line(flow: &Flow, nodes: &[Node], own: usize, now: UnixMs) -> Markup
                         @let has_started = step.run.as_ref().is_some_and(|run| run.started_at.is_some());
                         tr.slowest[is_slowest] aria-current=[(at == own).then_some("true")] {
                             td.job { @if let (Some(link), Some(name)) = (&node.link, node.name) { (name_at(link, name)) } @else { (HIDDEN) } @if let Some(role) = role(node.after) { " " span.muted { (role) } } }
-                            td { (mark(node.mark, step.state.filter(|_| node.words != NOT_NEEDED).map_or(&*node.words, |state| word(state)))) }
+                            td { (mark(node.mark, step.state.filter(|_| node.words != NOT_NEEDED && node.words != IDLE).map_or(&*node.words, |state| word(state)))) }
                             td.num.wide { @if let Some([turn, start, _]) = bars[at].filter(|bar| has_started || bar[1] > bar[0]) { (span(start - turn)) } }
                             td.num { @if let Some([_, start, end]) = bars[at].filter(|_| has_started) { (span(end - start)) } }
                             td {

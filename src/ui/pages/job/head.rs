@@ -9,7 +9,7 @@ use crate::pages::flow::after;
 use crate::pages::occurrences;
 use crate::pages::overview::deadlines;
 use crate::time::Clock;
-use crate::widgets::{button, calendar_link, icon, mark, plural, prose, query_value, state, warnings};
+use crate::widgets::{button, calendar_link, icon, listed, mark, plural, prose, query_value, state, warnings};
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
@@ -253,6 +253,9 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
                 dd { @match spec.timeout_s { Some(s) => { "Stops after " (Unit::Seconds.show(s.into())) } None => { "No time limit" } } }
                 dd.muted { @match spec.retry.max_attempts { 1 => { "No retries" } attempts => { "Up to " (attempts) " attempts" } } }
             }
+            @if !spec.idle_exit_codes.is_empty() {
+                div { dt { "Nothing to do" } dd { "Exit code " (listed(spec.idle_exit_codes.iter().map(ToString::to_string))) } }
+            }
             div { dt { "If it is still running" } (choice("overlap", &value_name(spec.overlap))) }
             @if spec.schedule.is_some() || spec.at.is_some() { div { dt { "Missed runs that start late" } (choice("catch_up", &value_name(spec.catch_up))) } }
             @if !spec.labels.is_empty() {
@@ -276,6 +279,7 @@ fn place(spec: &JobSpec, workers: usize) -> Markup {
             @if let Some(user) = &spec.user { ", as " code { (user) } }
             @if let Some(directory) = &spec.working_dir { ", in " code { (directory) } }
         }
+        @if spec.same_worker { dd { "Its steps run on the same worker" } }
         @if workers == 0 { dd { (mark("skipped", "None is ready")) } } @else { dd.muted { (workers) (plural(workers, " is ready", " are ready")) } }
     }
 }

@@ -98,15 +98,17 @@ enum Part {
     Marked,
     Runs,
     AfterFailure,
+    IfUndone,
     Last,
     Paused,
     Blocked,
 }
 
-const PARTS: [(Part, &str); 6] = [
+const PARTS: [(Part, &str); 7] = [
     (Part::Marked, "Marked as done"),
     (Part::Runs, "Runs"),
     (Part::AfterFailure, "Runs only after a failure"),
+    (Part::IfUndone, "Runs last, if any step is then not done"),
     (Part::Last, "Runs last, in any case"),
     (Part::Paused, "Paused, so it does not run"),
     (Part::Blocked, "Does not run: a parent is not done"),
@@ -194,10 +196,6 @@ fn day(page: &CellsPage, day: &Day, clock: &Clock) -> Markup {
 
 fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
     let parts = parts(flow, day, plan);
-    let builds_on_earlier =
-        parts.contains(&Part::Runs) && plan.selected.first() != flow.steps.first().and_then(|root| root.job_name.as_ref());
-    let finals = flow.steps.iter().filter(|step| is_final(&step.after) && day.result_of(step).is_some_and(|it| it.result.has_run()));
-    let finals = Vec::from_iter(finals.filter_map(|step| step.job_name.clone()));
     let line = |words: &str, names: &[String]| {
         html! { @if !names.is_empty() { dt { (words) } dd { @for (at, name) in names.iter().enumerate() { @if at > 0 { ", " } bdi { (name) } } } } }
     };
@@ -206,11 +204,15 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             @for (part, words) in PARTS {
                 (line(words, &Vec::from_iter(plan.selected.iter().zip(&parts).filter(|(_, own)| **own == part).map(|(name, _)| name.clone()))))
             }
-            @if builds_on_earlier { (line("May have undone earlier steps", &finals)) }
             (line("Keeps its old result", &plan.stale))
             (line("Old value, unless a step writes it", &plan.reused))
             (line("Default, unless you give a value", &plan.defaulted))
-            (line("May have undone the steps that don't run again", &plan.undone_by))
+        }
+        @if !plan.undone_by.is_empty() {
+            div.notice.skipped {
+                (icon("warning"))
+                p { b { bdi { (listed(plan.undone_by.iter().cloned())) } } " ran, and may have undone earlier steps. Those keep their results, and don’t run again." }
+            }
         }
     }
 }
@@ -225,7 +227,7 @@ fn parts(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Vec<Part> {
         let after = number.map_or(&[][..], |number| &flow.steps[number].after);
         let needs_failure = after.iter().any(|edge| {
             let parent = known.get(edge.step as usize).copied().flatten();
-            matches!((edge.on, parent), (On::FlowFailure, _) | (On::Failure, Some(_)) | (On::Success, Some(Part::AfterFailure)))
+            matches!((edge.on, parent), (On::Failure, Some(_)) | (On::Success, Some(Part::AfterFailure)))
         });
         let is_blocked = after.iter().filter(|edge| edge.on == On::Success).any(|edge| match known[edge.step as usize] {
             Some(parent) => matches!(parent, Part::Paused | Part::Blocked),
@@ -236,6 +238,7 @@ fn parts(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Vec<Part> {
             _ if plan.paused.contains(name) => Part::Paused,
             _ if is_blocked => Part::Blocked,
             _ if needs_failure => Part::AfterFailure,
+            _ if after.iter().any(|edge| edge.on == On::FlowFailure) => Part::IfUndone,
             _ if is_final(after) => Part::Last,
             _ => Part::Runs,
         };

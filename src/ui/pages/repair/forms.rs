@@ -29,6 +29,13 @@ impl RepairPage<'_> {
         later
     }
 
+    /// A repair from the middle builds on the work of earlier steps.
+    fn warning_of_final_steps(&self) -> Markup {
+        let has_run = |step: &&JobStep| self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.result.has_run());
+        let steps = self.flow.steps.iter().filter(|step| is_final(&step.after)).filter(has_run);
+        named("These final steps have run, and may have undone earlier steps", steps.collect())
+    }
+
     fn was_needed(&self, step: &JobStep) -> bool {
         !self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.cause == Some(Cause::NotNeeded))
     }
@@ -65,6 +72,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });
     let content = html! {
         p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }
+        @if is_step { (page.warning_of_final_steps()) }
         div.actions {
             @if is_step { (choice("repeat_from", "primary", "Repeat from this step")) }
             (choice("repeat", if is_step { "" } else { "primary" }, if page.flow.steps.len() > 1 { "Repeat the whole flow" } else { "Repeat" }))
@@ -83,6 +91,7 @@ pub fn mark_done(page: &RepairPage, clock: &Clock) -> Markup {
             "This records that somebody did the work of " b { bdi { (page.run.job_name) } } " by hand. Its command does not run."
             @if has_later_steps { " The steps that wait for its success then start." }
         }
+        (page.warning_of_final_steps())
         form.fields method="post" action="/ui/do" {
             input type="hidden" name="run" value=(page.run.id);
             (input("reason", "Reason", "", "Say how the work was done. The history shows it with your name."))

@@ -81,7 +81,7 @@ fn other_repairs(page: &RunPage, main: Option<Main>, clock: &Clock) -> Markup {
     let Some(own) = repairable(page) else { return html! {} };
     html! {
         @if main != Some(Main::Repeat) { a href={ "/ui/runs/" (run.id) "/repeat" } { "Repeat for " (due(own, clock)) "…" } }
-        @if own.verdict().has_work_left() && own.step.is_none() && !run.is_part() { a href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" } }
+        @if (own.verdict().has_work_left() || own.verdict().is_idle()) && own.step.is_none() && !run.is_part() { a href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" } }
     }
 }
 

@@ -15,7 +15,7 @@ use crate::widgets::{icon, lock_link, prose, result, word};
 use chrono_flow_model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
 use chrono_flow_model::runs::ending::{note, size, span};
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{JobSpec, Run, RunState, Trigger};
+use chrono_flow_model::{JobSpec, OccurrenceResult, Run, RunState, Trigger};
 
 use super::runs::{attempts, place};
 use super::{backfills, flow, occurrences};
@@ -46,7 +46,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
             }
             header.title.of-run data-live="title" {
                 h1 { bdi { (run.job_name) } " " span { "for " (day(page, clock)) } }
-                (result(run))
+                (status(page))
                 @if run.attempt > 1 || later(page).next().is_some() { span.muted { "attempt " (run.attempt) } }
                 @if run.is_part() {
                     span.muted {
@@ -58,6 +58,12 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
             }
             div data-live="held" { (held(page, clock)) }
             div data-live="occurrence" {
+                @for it in &page.overdue {
+                    div.notice.failed {
+                        (icon("failed"))
+                        p { b { a href={ "/ui/jobs/" (it.job_id) } { bdi { (it.job_name) } } " is overdue" } ": its work was not done by " (it.finish_by) " (" (it.time_zone) ")." }
+                    }
+                }
                 @if let Some(root) = page.occurrences.first() { (occurrences::notice(root, Some(run), clock)) }
             }
             div data-live="excerpt" { @if let Some(it) = &page.excerpt { (excerpt(it, run)) } }
@@ -103,6 +109,16 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
 pub fn day(page: &RunPage, clock: &Clock) -> String {
     let date = page.occurrence().or(page.occurrences.first()).and_then(|it| it.date);
     date.unwrap_or_else(|| clock.date(page.run.scheduled_at)).civil().strftime("%a %-d %b %Y").to_string()
+}
+
+/// A root stands for its flow, so it is not green before that is done.
+fn status(page: &RunPage) -> Markup {
+    let run = page.run;
+    let whole = page.occurrence().filter(|it| it.run_id == run.id && !it.steps.is_empty() && it.result != OccurrenceResult::Done);
+    match whole.filter(|_| run.state == RunState::Succeeded) {
+        Some(whole) => html! { (occurrences::result(whole.verdict())) span.muted { "its own command succeeded" } },
+        None => result(run),
+    }
 }
 
 fn excerpt(Excerpt { run, end }: &Excerpt, shown: &Run) -> Markup {

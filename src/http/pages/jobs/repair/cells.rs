@@ -89,12 +89,13 @@ fn selection(form: &Form) -> Result<BTreeMap<RunId, Selected>, Problem> {
     }
 }
 
-/// The selected steps, in the order of the flow. A mark leaves out those without work left, unless that leaves none.
+/// The selected steps, in the order of the flow. A mark leaves out those that are done or were not needed, unless that leaves none.
 fn steps(it: &Occurrence, selected: &Selected, action: Action) -> Vec<StepResult> {
     let mut steps = if it.steps.is_empty() { vec![StepResult::of(it)] } else { it.steps.clone() };
     steps.retain(|step| selected.contains(&None) || selected.contains(&Some(step.job_id)));
-    if action == Action::Mark && steps.iter().any(|step| step.verdict().has_work_left()) {
-        steps.retain(|step| step.verdict().has_work_left());
+    let can_be_marked = |step: &StepResult| step.verdict().has_work_left() || step.verdict().is_idle();
+    if action == Action::Mark && steps.iter().any(can_be_marked) {
+        steps.retain(can_be_marked);
     }
     steps
 }
