@@ -93,7 +93,7 @@ pub fn density(day: &Day, marks: &[Run], clock: &Clock) -> Markup {
                 @for run in marks { (mark_of(run, day.from, clock)) }
             }
             figcaption.results {
-                span { i {} "Runs due in five minutes" }
+                span { i {} "Runs per five minutes" }
                 span { i.failed {} "Failed or timed out" }
                 span { i.skipped {} "Skipped" }
                 span { i.lost {} "Lost or unreachable" }

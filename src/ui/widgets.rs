@@ -5,12 +5,14 @@ use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use chrono_flow_model::Warning;
-use chrono_flow_model::{Cause, Fates, Run, RunState, Trouble, Verdict};
+use chrono_flow_model::{Cause, Fates, Run, RunState, Trouble, Values, Verdict};
 
 use super::time::Clock;
 
 /// A sentence lists this many names.
 pub const NAMES_LISTED: usize = 6;
+/// How much of a parameter a row shows.
+const VALUE_CHARS_SHOWN: usize = 40;
 
 pub fn icon(name: &str) -> Markup {
     html! { svg.icon aria-hidden="true" { use href={ "#" (name) } {} } }
@@ -125,6 +127,17 @@ pub fn warnings(all: &[Warning]) -> Markup {
     html! {
         @for Warning { code, text, remedy, .. } in all {
             div.notice.skipped data-warning=(code) { (icon("warning")) p { (prose(text)) " " (prose(remedy)) " " span.muted { "[" (code) "]" } } }
+        }
+    }
+}
+
+/// The page of the run has the whole values, and the empty ones.
+pub fn parameters(values: &Values) -> Markup {
+    html! {
+        @for (index, (name, value)) in values.iter().filter(|(_, value)| !value.is_empty()).enumerate() {
+            @let start: String = value.chars().take(VALUE_CHARS_SHOWN).collect();
+            @if index > 0 { " " }
+            code.parameters { (name) "=" bdi { (start) } @if start.len() < value.len() { "…" } }
         }
     }
 }

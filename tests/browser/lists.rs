@@ -147,3 +147,18 @@ fn a_window_that_gives_up_its_stream_follows_the_output_to_its_end() {
     std::fs::write(gate, "").unwrap();
     browser.until("document.querySelector('#L2') && document.querySelector('.switch').hidden");
 }
+
+#[test]
+fn a_failed_night_stays_on_the_overview_after_the_next_one_is_done() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let root = api.create_manual("start", "true");
+    let load = api.create(json!({"name": "load", "after": ["start"], "command": "false"}));
+    api.patch(&root, json!({"schedule": "* * * * * *"}));
+    let shows = |text: &str| eventually(text, || Some(api.get("/ui/").text).filter(|page| page.contains(text)));
+    shows("Its step <code>load</code> failed");
+    api.patch(&load, json!({"command": "true"}));
+    let page = shows("Needs attention <span>0<");
+    assert!(page.contains("Earlier work that is still not done") && page.contains("/repair") && !page.contains("All is well"), "{page}");
+}

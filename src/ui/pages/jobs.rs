@@ -140,7 +140,7 @@ const LAST: &[(&str, &str)] = &[
     ("lost", "Lost"),
 ];
 const KINDS: &[(&str, &str)] = &[("", "Jobs and flows"), ("flows", "Only flows")];
-const PAUSED: &[(&str, &str)] = &[("", "Active or paused"), ("no", "Active"), ("yes", "Paused")];
+const PAUSED: &[(&str, &str)] = &[("", "Paused or not"), ("no", "Active"), ("yes", "Paused")];
 const ORDERS: &[(&str, &str)] = &[
     ("name", "By name"),
     ("-name", "By name, from Z"),

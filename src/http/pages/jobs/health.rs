@@ -7,7 +7,7 @@ use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::limits::DAY_MS;
-use chrono_flow_model::occurrences::history::{Edges, families};
+use chrono_flow_model::occurrences::history::{Edges, Family, families};
 use chrono_flow_model::{JobHealth, JobId, JobStep, Occurrence, OccurrenceResult, Reason, Run, RunState, UnixMs};
 use chrono_flow_store::RunFilter;
 
@@ -65,14 +65,22 @@ impl Edges for NoEdges {
     }
 }
 
-/// The undone flows of the last day, and at most `older_max` before it, newest first. The ledger names them, so nothing is searched.
-pub async fn undone_flows(visit: &Visit<'_>, older_max: usize, is_wanted: impl Fn(JobId) -> bool) -> Result<Vec<Occurrence>, Problem> {
+pub struct UndoneFlow {
+    pub root: Occurrence,
+    /// Its root has succeeded in the last day, outside of a backfill. So the counts of runs take it for a success.
+    pub looks_done: bool,
+}
+
+/// The undone flows of the last day, and at most `older_max` before it. The ledger names them, so nothing is searched.
+pub async fn undone_flows(visit: &Visit<'_>, older_max: usize, is_wanted: impl Fn(JobId) -> bool) -> Result<Vec<UndoneFlow>, Problem> {
     let engine = &visit.context.engine;
     let mut times = engine.unfinished_flows().await?;
     times.retain(|(root, _)| is_wanted(*root));
     times.truncate(UNDONE_MAX.min(times.partition_point(|(_, due)| *due >= visit.now() - DAY_MS) + older_max));
-    let roots = engine.families_at(&times).await?.into_iter().filter_map(|family| family.occurrences.into_iter().next());
-    let mut flows = Vec::from_iter(roots.filter(|it| it.result.is_undone() || it.result == OccurrenceResult::Unknown));
-    flows.sort_by_key(|it| std::cmp::Reverse(it.due_at));
-    Ok(flows)
+    let undone = |Family { occurrences, runs }| {
+        let root = occurrences.into_iter().next().filter(|it| it.result.is_undone() || it.result == OccurrenceResult::Unknown)?;
+        let has_succeeded = runs.iter().any(|run| run.job_id == root.job_id && run.state == RunState::Succeeded && !run.is_backfill());
+        Some(UndoneFlow { looks_done: has_succeeded && root.step.is_some() && root.due_at >= visit.now() - DAY_MS, root })
+    };
+    Ok(engine.families_at(&times).await?.into_iter().filter_map(undone).collect())
 }

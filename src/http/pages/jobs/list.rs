@@ -66,7 +66,9 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     };
     // A step has a change and an age of its own. And the engine does not know the last runs, so it can't say whether a root matches.
     asked.folds_steps = matches!(asked.order.by, SortBy::Name | SortBy::NextRun) && matches!(&*last, "" | "bad");
-    let failing = Vec::from_iter(health::jobs_in_trouble(visit).await?.into_iter().map(|(job, _)| job));
+    let mut failing = Vec::from_iter(health::jobs_in_trouble(visit).await?.into_iter().map(|(job, _)| job));
+    let deadlines = context.engine.deadlines(None, FAILING_MAX).await?;
+    failing.extend(deadlines.iter().filter(|it| it.state == DeadlineState::Overdue).map(|it| it.job_id));
     let (page, next) = find(context, asked.clone(), &last, &failing).await?;
     let steps_of = |root: &Job| page.steps.get(&root.id).into_iter().flatten().filter_map(|step| visit.job(*step));
     let jobs = Vec::from_iter(page.jobs.iter().flat_map(|job| std::iter::once(job.clone()).chain(steps_of(job))));
@@ -114,7 +116,7 @@ async fn read_rows<'a>(visit: &Visit<'_>, jobs: &'a [Job]) -> Result<Vec<JobRow<
     )?;
     let mut rows = Vec::new();
     for (job, mut day) in jobs.iter().zip(days) {
-        flows.iter().filter(|flow| flow.job_id == job.id && flow.step.is_some()).for_each(|flow| recount(&mut day.steps, flow));
+        flows.iter().filter(|flow| flow.root.job_id == job.id && flow.looks_done).for_each(|flow| recount(&mut day.steps, &flow.root));
         let paused_by = context.engine.paused_by(&job.spec.name);
         let next = next_fires(job, context.engine.agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
             .first()

@@ -16,10 +16,10 @@ use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::output::last_line;
 use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Role, Run, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_ui::pages::overview::EARLIER_SHOWN;
 use chrono_flow_ui::pages::overview::attention::Concern;
 
 const SHOWN: usize = 20;
-pub const EARLIER_SHOWN: usize = 5;
 /// This many jobs are examined at once, because each needs a connection to the database.
 const AT_ONCE: usize = 4;
 const TAIL_BYTES: u64 = 4_096;

@@ -19,7 +19,7 @@ use chrono_flow_model::fates::start_of;
 use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
-use chrono_flow_ui::pages::overview::deadlines;
+use chrono_flow_ui::pages::overview::{EARLIER_SHOWN, deadlines};
 use chrono_flow_ui::pages::runs::attempts;
 use chrono_flow_ui::{self as ui, Overview, last_day};
 
@@ -46,15 +46,15 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
-    let (mut attention, marks, mut days, mut flows) = futures::try_join!(
+    let (mut attention, marks, mut days, flows) = futures::try_join!(
         attention::find(visit),
         marks(visit),
         visit.last_days(&[Scope::All]),
-        health::undone_flows(visit, attention::EARLIER_SHOWN, |_| true)
+        health::undone_flows(visit, EARLIER_SHOWN, |_| true)
     )?;
-    attention.add_earlier(flows.iter().filter(|flow| visit.job(flow.job_id).is_some()).cloned());
+    attention.add_earlier(flows.iter().map(|flow| &flow.root).filter(|root| visit.job(root.job_id).is_some()).cloned());
     let mut day = days.remove(0);
-    flows.retain(|flow| flow.step.is_some() && flow.due_at >= visit.now() - 24 * HOUR_MS);
+    let flows = Vec::from_iter(flows.into_iter().filter(|flow| flow.looks_done).map(|flow| flow.root));
     flows.iter().for_each(|flow| recount(&mut day.steps, flow));
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
     let running = engine.live_runs(&running, None, RUNNING_SHOWN).await;

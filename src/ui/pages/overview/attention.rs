@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{name, number, prose};
-use chrono_flow_model::{Occurrence, Run, RunId, UnixMs, Verdict};
+use chrono_flow_model::{Deadline, Occurrence, Run, RunId, UnixMs, Verdict};
 
 const LINE_CHARS_SHOWN: usize = 200;
 
@@ -47,6 +47,16 @@ pub fn row(run: &Run, concern: &Concern, clock: &Clock) -> Markup {
                 @if let Some(id) = concern.culprit { a href={ "/ui/runs/" (id) } { @if concern.last_line.is_some() { "Show the output" } @else { "Show the run" } } }
                 @if let Some(id) = concern.culprit.filter(|_| concern.may_repair && !concern.is_retried) { (repair(id, &run.job_name)) }
             }
+        }
+    }
+}
+
+pub fn overdue_row(deadline: &Deadline) -> Markup {
+    html! {
+        tr {
+            td { (super::deadlines::state(deadline)) }
+            td.say { (name(deadline.job_id, &deadline.job_name)) p { (prose(&deadline.text)) } }
+            td.end { a href={ "/ui/jobs/" (deadline.job_id) } { "Show the job" } }
         }
     }
 }

@@ -21,6 +21,8 @@ use chrono_flow_model::{Backfill, Deadline, DeadlineState, JobId, Occurrence, Ru
 
 use attention::Concern;
 
+pub const EARLIER_SHOWN: usize = 5;
+
 pub struct Overview<'a> {
     pub has_jobs: bool,
     /// The newest undone run of each job in trouble, newest first.
@@ -51,10 +53,19 @@ pub struct Overview<'a> {
 }
 
 impl Overview<'_> {
+    fn has_own_trouble(&self) -> bool {
+        !self.cluster.troubles.is_empty() || self.unexplained > 0
+    }
+
+    /// The missed deadlines of jobs that have no other entry, for example because they were idle all night.
+    fn only_overdue(&self) -> impl Iterator<Item = &Deadline> {
+        self.deadlines.iter().filter(|it| it.state == DeadlineState::Overdue && self.trouble.iter().all(|run| run.job_id != it.job_id))
+    }
+
     fn jobs_with_work_left(&self) -> usize {
         let mut jobs = BTreeSet::from_iter(self.trouble.iter().map(|run| run.job_id));
         jobs.extend(self.earlier.iter().map(|work| work.job_id));
-        jobs.extend(self.deadlines.iter().filter(|it| it.state == DeadlineState::Overdue).map(|it| it.job_id));
+        jobs.extend(self.only_overdue().map(|it| it.job_id));
         jobs.len()
     }
 }
@@ -89,8 +100,12 @@ fn headline(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="headline" {
             h1.headline {
-                @if jobs == 0 { "No job is failing" } @else {
+                @if jobs > 0 {
                     b { (jobs) @if page.has_more_trouble { " or more" } (plural(jobs, " job", " jobs")) } (plural(jobs, " has", " have")) " work that is not done"
+                } @else if page.has_own_trouble() {
+                    "The scheduler needs attention"
+                } @else {
+                    "No job is failing"
                 }
             }
             p.muted { "All times are in " (clock.zone_words()) "." }
@@ -158,26 +173,28 @@ fn health(page: &Overview) -> Markup {
 }
 
 fn trouble(page: &Overview, clock: &Clock) -> Markup {
+    let count = page.trouble.len() + page.only_overdue().count();
     html! {
         div data-live="attention" {
-            h2 #attention { "Needs attention " span { (page.trouble.len()) @if page.has_more_trouble { " or more" } } }
-            @if !page.trouble.is_empty() {
+            h2 #attention { "Needs attention " span { (count) @if page.has_more_trouble { " or more" } } }
+            @if count > 0 {
                 table.rows.attention {
                     thead.hidden { tr { th { "Result" } th { "Job and what happened" } th { "Run" } } }
                     tbody {
+                        @for deadline in page.only_overdue() { (attention::overdue_row(deadline)) }
                         @for (index, run) in page.trouble.iter().enumerate() {
                             (attention::row(run, page.concerns.get(index).unwrap_or(&Concern::default()), clock))
                         }
                     }
                 }
                 @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs that need attention" } } }
-            } @else if !page.cluster.troubles.is_empty() || page.unexplained > 0 || page.failed_flows.is_some() || page.jobs_with_work_left() > 0 {
+            } @else if page.has_own_trouble() || page.failed_flows.is_some() || page.jobs_with_work_left() > 0 {
                 p.muted { "No job is known to fail, but the other problems on this page need attention." }
             } @else {
                 p.muted { "All is well." }
             }
             @if !page.earlier.is_empty() {
-                h2 { "Earlier work that is still not done" }
+                h2 { "Earlier work that is still not done" @if page.earlier.len() == EARLIER_SHOWN { " " span { "the newest " (EARLIER_SHOWN) } } }
                 table.rows.attention {
                     thead.hidden { tr { th { "Result" } th { "Job and what happened" } th { "Run" } } }
                     tbody { @for work in page.earlier { (attention::earlier_row(work, clock)) } }

@@ -10,8 +10,7 @@ use chrono_flow_model::Trigger;
 const CHOICES_MAX: usize = 200;
 const TIMES: [&str; 7] = ["15m", "1h", "6h", "today", "yesterday", "monday", "7d"];
 
-const TABS: &[(&str, &str)] =
-    &[("", "All"), ("running", "Running"), ("failed", "Failed"), ("skipped", "Skipped"), ("bad", "Failed, lost or skipped")];
+const TABS: &[(&str, &str)] = &[("", "All"), ("running", "Running"), ("failed", "Failed"), ("skipped", "Skipped"), ("bad", "All problems")];
 
 /// The filters as they were typed. An empty one is not set.
 #[derive(Clone, Copy, Default)]

@@ -5,16 +5,13 @@ use maud::{Markup, html};
 use crate::pages::backfills::runs_link;
 use crate::pages::occurrences;
 use crate::time::Clock;
-use crate::widgets::{mark, name, plural, prose, result, unfold};
+use crate::widgets::{mark, name, parameters, plural, prose, result, unfold};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::ending::{note, released_at, span};
-use chrono_flow_model::{JobId, Occurrence, Run, RunState, UnixMs, Values};
+use chrono_flow_model::{JobId, Occurrence, Run, RunState, UnixMs};
 
 use super::attempts;
 use super::groups::{self, Group, Kind};
-
-/// How much of a parameter a row shows.
-const VALUE_CHARS_SHOWN: usize = 40;
 
 /// A table of runs. Has a column for the job if `has_jobs` is true.
 pub fn table(runs: &[Run], clock: &Clock, has_jobs: bool) -> Markup {
@@ -74,11 +71,12 @@ fn flow_row(root: &Occurrence, family: &Family, runs: &[&Run], clock: &Clock) ->
         Some((1, Some(parts))) => format!("{parts} {}", plural(parts, "part", "parts")),
         _ => format!("{} {}", family.occurrences.len(), plural(family.occurrences.len(), "step", "steps")),
     };
+    let repair = if family.run(root.run_id).is_some_and(Run::is_backfill) { "backfill" } else { "after a repair" };
     let is_cut = root.finished_at.is_some() && family.runs.iter().any(|run| runs.iter().all(|shown| shown.id != run.id));
     html! {
         tr data-key="flow" {
             td { a.name href={ "/ui/runs/" (root.run_id) } { time { (clock.when(root.due_at)) } } }
-            td { (occurrences::result(root.verdict())) @if root.is_repaired { span.muted { " · repair" } } }
+            td { (occurrences::result(root.verdict())) @if root.is_repaired { span.muted { " · " (repair) } } }
             td.full { (name(root.job_id, &root.job_name)) (unfold(&label, &root.job_name)) }
             td.num { (took(root.started_at, root.finished_at, clock)) }
             td.wide colspan="2" {}
@@ -149,17 +147,6 @@ pub fn place(run: &Run) -> Markup {
             Some((Some(shard), ..)) => { "shard " (shard) }
             Some((.., Some(parts))) if run.error.is_none() => { (parts) (plural(parts, " part", " parts")) }
             _ => {}
-        }
-    }
-}
-
-/// The page of the run has the whole values, and the empty ones.
-pub fn parameters(values: &Values) -> Markup {
-    html! {
-        @for (index, (name, value)) in values.iter().filter(|(_, value)| !value.is_empty()).enumerate() {
-            @let start: String = value.chars().take(VALUE_CHARS_SHOWN).collect();
-            @if index > 0 { " " }
-            code.parameters { (name) "=" bdi { (start) } @if start.len() < value.len() { "…" } }
         }
     }
 }
