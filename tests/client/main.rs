@@ -50,6 +50,7 @@ mod service;
 mod targets;
 mod terminal;
 mod tokens;
+mod tutorials;
 mod units;
 mod usage;
 mod values;
