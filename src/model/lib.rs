@@ -7,7 +7,7 @@
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
 //! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure. `budget`: limits the work for a reader.
-//! - `ids`, `time`, `time_of_day`, `limits`, `text`: the basics.
+//! - `ids`, `time`, `limits`, `text`: the basics.
 //! - `form`: checks JSON against the schema of a type. `input`: reads text from people.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
@@ -33,7 +33,6 @@ pub mod tables;
 pub mod testing;
 pub mod text;
 pub mod time;
-mod time_of_day;
 pub mod trouble;
 pub mod variants;
 pub mod version;
@@ -75,6 +74,6 @@ pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};
 pub use runs::verdict::{Concern, OccurrenceResult, Verdict};
 pub use runs::wait::{Wait, WaitKind};
 pub use time::UnixMs;
-pub use time_of_day::TimeOfDay;
+pub use time::of_day::TimeOfDay;
 pub use trouble::Trouble;
 pub use worker::{WorkerInfo, WorkerState, has_labels};

@@ -126,7 +126,7 @@ fn at<'a>(job: &'a Value, path: &str) -> &'a Value {
 /// The fields that docs/api.md says a change of this one takes with it, because they would contradict it.
 fn gives_way(path: &str, before: &Value) -> &'static [&'static str] {
     match path.split('.').next().unwrap() {
-        "http" if before["http"].is_null() => &["http", "command", "exec", "shell", "stdin"],
+        "http" if before["http"].is_null() => &["http", "command", "exec", "shell", "stdin", "idle_exit_codes"],
         "command" => &["exec", "http"],
         "exec" => &["command", "http", "shell"],
         "schedule" | "at" | "after" => &["schedule", "at", "after", "business_days"],

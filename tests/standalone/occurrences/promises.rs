@@ -213,7 +213,7 @@ impl History {
 
 /// The page of a job lists its newest occurrences with their results.
 fn assert_page(site: &Site, job: &Value) {
-    let page = site.admin.0.get(&format!("/ui/jobs/{}", id(job))).text.to_lowercase();
+    let page = site.admin.0.get(&format!("/ui/jobs/{}?days=7", id(job))).text.to_lowercase();
     let (_, table) = page.split_once("rows occurrences").expect("a table of occurrences");
     let mut rows = table.split("<tr>").skip(2);
     for occurrence in site.history(text(&job["name"])).iter().take(10) {

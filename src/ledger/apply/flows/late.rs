@@ -40,7 +40,7 @@ pub(super) fn spared(at: UnixMs, lost: End) -> Outcome {
 }
 
 impl FlowState {
-    /// Whether a step with `on: failure`, or a final step, has got its turn because this run was lost. Its success then comes too late for the flow.
+    /// Whether a step with `on: failure`, or a final step, has got its turn because this run was lost. Its success is then too late.
     pub(crate) fn is_rolled_back(&self, row: &Run) -> bool {
         let (first, last) = (RunId::at(row.scheduled_at, 0), RunId::at(row.scheduled_at, u128::MAX));
         let mut flows = self.groups.range(GroupId::of_flow(first)..=GroupId::of_flow(last)).filter(|(id, _)| id.step.is_none());

@@ -209,7 +209,8 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
             continue;
         }
         let member = Arc::make_mut(member);
-        member.reopen(selection == Selection::Anew);
+        let marks_idle_work = action.marks(member.job) && member.verdict().is_idle();
+        member.reopen(selection == Selection::Anew || marks_idle_work);
         if selection == Selection::Anew {
             member.values.clear();
             forget_parts(ledger, GroupId::of_parts(id, step));

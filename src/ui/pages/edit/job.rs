@@ -28,13 +28,13 @@ const FIRST: &[&str] = &["name", "time_zone", "worker_selector", TARGETS];
 const FOLDS: &[(&str, &[&str])] = &[
     ("Calendar and working days", &["calendar", "when_closed", "business_days"]),
     ("Events to tell", &["notify"]),
-    ("Time limit and retries", &["timeout_s", "kill_grace_s", "success_exit_codes", "retry"]),
+    ("Time limit and retries", &["timeout_s", "kill_grace_s", "success_exit_codes", "idle_exit_codes", "retry"]),
     (
         "Overlaps and missed runs",
         &["overlap", "queue_max", "jitter_s", "catch_up", "catch_up_window_s", "catch_up_max", "start_deadline_s"],
     ),
     ("Locks and needed jobs", &["locks", "needs", "priority", "wait_max_s"]),
-    ("Fan-out", &["fan_out"]),
+    ("Fan-out", &["fan_out", "same_worker"]),
     ("Environment and parameters", &["env", "parameters", "user", "working_dir", "stdin"]),
     ("Resources", &["memory_max_bytes", "cpu_max", "processes_max", "max_output_bytes"]),
     ("Lost workers", &["on_worker_lost", "lost_after_s"]),

@@ -47,6 +47,7 @@ pub fn of_job(deadline: &Deadline, clock: &Clock) -> Markup {
     html! {
         dd { (state(deadline)) " " (times(deadline, clock)) }
         dd.muted { (progress(deadline, clock)) }
+        @if deadline.state == DeadlineState::Overdue { dd.muted { "A manual run doesn't count. If one did the work, mark this time as done." } }
     }
 }
 

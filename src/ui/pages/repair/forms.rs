@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::pages::flow::is_final;
 use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
-use crate::widgets::{button, input, listed};
+use crate::widgets::{button, icon, input, listed};
 use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, Run};
 
 pub struct RepairPage<'a> {
@@ -33,7 +33,12 @@ impl RepairPage<'_> {
     fn warning_of_final_steps(&self) -> Markup {
         let has_run = |step: &&JobStep| self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.result.has_run());
         let steps = self.flow.steps.iter().filter(|step| is_final(&step.after)).filter(has_run);
-        named("These final steps have run, and may have undone earlier steps", steps.collect())
+        let steps = Vec::from_iter(steps);
+        html! {
+            @if !steps.is_empty() {
+                div.notice.skipped { (icon("warning")) (named("These final steps have run, and may have undone earlier steps", steps)) }
+            }
+        }
     }
 
     fn was_needed(&self, step: &JobStep) -> bool {

@@ -1,4 +1,8 @@
 //! Instants: whole milliseconds since 1970. In text, RFC 3339 in UTC.
+//!
+//! `of_day` has the times without a date and a zone.
+
+pub(crate) mod of_day;
 
 use std::fmt;
 use std::ops::{Add, Sub};
