@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use chrono_flow_model::testing::mutation::{Mutation, switch};
 
 use crate::faults::Trouble;
+use crate::random::seeds;
 use crate::suite::live_with;
 use crate::violation::Check;
 
@@ -27,7 +28,13 @@ fn failed_check(mutation: Mutation, seed: u64, live: fn(u64)) -> Option<Check> {
     Some(check.unwrap_or_else(|| panic!("{mutation:?} causes a panic with seed {seed}, and no check has noticed it")))
 }
 
+/// A change of the product changes the histories. These variables then help to find a seed for a rare bug again.
+fn seeds_of_environment() -> Option<RangeInclusive<u64>> {
+    Some(seeds(0).next()?..=seeds(0).last()?)
+}
+
 fn is_caught(mutation: Mutation, by: &[Check], seeds: RangeInclusive<u64>, live: fn(u64)) {
+    let seeds = seeds_of_environment().unwrap_or(seeds);
     let caught = seeds.clone().find_map(|seed| Some((seed, failed_check(mutation, seed, live)?)));
     let (seed, check) = caught.unwrap_or_else(|| panic!("{mutation:?} was not noticed in the histories {seeds:?}"));
     println!("{mutation:?}: caught by {check:?} with seed {seed} of {seeds:?}");
@@ -107,7 +114,7 @@ caught! {
     c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with StallsAConnection;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
-    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (99 to 117) with WorkerSleepsAtItsBeat;
+    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (118 to 400) with WorkerSleepsAtItsBeat;
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
@@ -152,9 +159,9 @@ caught! {
     i7_no_reservation NoReservation by NobodyPassedOver within 12 in flows;
     i8_needs_any_age NeedsAnyAge by NeedsAreMet within 12 in flows;
     i9_resumes_everything ResumesEverything by ResumeKeepsSuccesses within 12 in flows;
-    i10_final_step_too_early FinalStepTooEarly by DoneOnce within (30 to 57) in promises;
-    i10_keeps_final_step KeepsFinalStep by GreenMeansDone within (30 to 57) in promises;
-    i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay within (30 to 57) in promises;
+    i10_final_step_too_early FinalStepTooEarly by DoneOnce | GreenMeansDone within (35 to 57) in promises;
+    i10_keeps_final_step KeepsFinalStep by GreenMeansDone within (200_000 to 200_300) in promises;
+    i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay within (200_000 to 200_300) in promises;
     i12_steps_scatter StepsScatter by GreenMeansDone within (30 to 57) in promises;
     j1_calendar_changes_at_once CalendarChangesAtOnce by NoFireInThePast within 6 in calendars;
     j1_calendar_leaves_timers CalendarLeavesTimers by MovesBackInTime | MovesOnce within 6 in calendars;
