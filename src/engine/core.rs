@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
+use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
@@ -93,6 +94,8 @@ pub struct Core {
     pub staging: Staging,
     /// Workers that had due runs waiting at the last check. Other workers get new runs first.
     pub full_workers: BTreeSet<SessionId>,
+    /// The top folders of those runs.
+    waiting_folders: BTreeSet<Box<str>>,
     /// Workers with enough slots take turns in the look for waiting runs. The next look begins after this one.
     doubted_up_to: SessionId,
     /// Runs that moved away from a full worker recently, with the time of the move.
@@ -122,14 +125,13 @@ impl Core {
             gate: Gate::default(),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
+            waiting_folders: BTreeSet::new(),
             doubted_up_to: SessionId::default(),
             moved: BTreeMap::new(),
             not_started: BTreeMap::new(),
             leads_since: None,
         };
-        for run in ledger.open_runs() {
-            core.look_at_run(ledger, run.id);
-        }
+        core.look_at_all_runs(ledger);
         core.rulings.extend(ledger.waiting().map(|fire| fire.job));
         core
     }
@@ -160,10 +162,12 @@ impl Core {
                 Effect::Run(id) => self.look_at_run(ledger, id),
                 Effect::Waiting(id) => {
                     self.rulings.extend(ledger.waiting_of(id).next().map(|_| id));
-                    if ledger.ties(id).is_some() || ledger.is_needed(id) || ledger.backfills_of(id).next().is_some() {
+                    let is_awaited = ledger.ties(id).is_some() || ledger.is_needed(id) || ledger.has_run_limit(id);
+                    if is_awaited || ledger.backfills_of(id).next().is_some() {
                         self.gate.look_again();
                     }
                 }
+                Effect::Policy => self.look_at_all_runs(ledger),
                 Effect::Decided(..) | Effect::Session(_) | Effect::Unrecorded | Effect::Calendar => {}
             }
         }
@@ -187,6 +191,16 @@ impl Core {
     pub fn forget_plans(&mut self, ledger: &Ledger) {
         self.gate.look_again();
         self.rulings.extend(ledger.waiting().map(|fire| fire.job));
+    }
+
+    /// Also asks back the runs that were assigned before a policy changed. Workers keep those that have started.
+    fn look_at_all_runs(&mut self, ledger: &Ledger) {
+        for run in ledger.open_runs() {
+            self.look_at_run(ledger, run.id);
+            if ledger.is_against_policy(run) {
+                self.staging.ask_back(run.id);
+            }
+        }
     }
 
     fn look_at_run(&mut self, ledger: &Ledger, id: RunId) {
@@ -306,26 +320,28 @@ impl Core {
             by_job.entry(run.job).or_default().push(run);
         }
         let (mut assign, mut given_up, mut looks) = (Vec::new(), Vec::new(), 0);
-        let mut holders: BTreeMap<Option<BTreeSet<SessionId>>, Option<String>> = BTreeMap::new();
+        let mut holders: BTreeMap<BTreeSet<SessionId>, Vec<JobId>> = BTreeMap::new();
         let may_come = (fleet.sessions.is_empty() || !fleet.unheard.is_empty())
             && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         let mut by_job = Vec::from_iter(by_job);
-        by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.ties(*job).map_or(0, |ties| ties.priority)));
+        by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.priority_of(*job)));
         for (job, runs) in by_job {
             let Some(job) = ledger.job(job) else { continue };
             let missed: BTreeSet<RunId> = too_late(ledger, &job, &runs, now).into_iter().map(|run| run.id).collect();
             looks += runs.len();
+            // Behind the runs of other folders, a late run gets its turn at a full worker (PROTOCOL L3).
+            let gets_turn = !self.waiting_folders.is_empty() && !self.waiting_folders.contains(top_of(&job.spec.name));
             for run in &runs {
                 let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
                 if missed.contains(&run.id) && may_come {
                     continue;
                 } else if missed.contains(&run.id) {
-                    let full = holders.entry(fleet.full_workers(&job.spec));
-                    let holders = full.or_insert_with_key(|full| holders_of_slots(ledger, full.as_ref()?));
+                    let full = holders.entry(fleet.full_workers(&job.spec).unwrap_or_default());
+                    let holders = name_holders(ledger, job.id, full.or_insert_with_key(|full| holders_of_slots(ledger, full)));
                     let level = placement::level_for(ledger, job.id);
                     let (reason, cause) = fleet.why_nobody_from(level, &job.spec, now.since(run.start_at), holders.as_deref());
                     given_up.push((run.id, reason, cause));
-                } else if let Some(session) = fleet.choose_for_run(ledger, &job, run.id, is_late) {
+                } else if let Some(session) = fleet.choose_for_run(ledger, &job, run.id, is_late && !gets_turn) {
                     assign.push(Assign { run: run.id, session, is_late });
                 }
             }
@@ -347,6 +363,8 @@ impl Core {
         let mut stuck = self.stuck(now, has_started);
         self.moved.retain(|_, at| now.since(*at) < MOVE_AGAIN_MS);
         self.full_workers = stuck.iter().map(|(session, _)| *session).collect();
+        let folders = stuck.iter().filter_map(|(_, run)| Some(top_of(ledger.open_run(*run)?.job(ledger)?.head().name)));
+        self.waiting_folders = BTreeSet::from_iter(folders).into_iter().map(Into::into).collect();
         if stuck.is_empty() {
             return;
         }
@@ -464,17 +482,27 @@ fn rest_ms(looks: usize) -> i64 {
     STUCK_MS.min((looks / LOOKS_PER_MS) as i64)
 }
 
-/// Names the jobs whose runs use the slots of these workers, those with most runs first.
-fn holders_of_slots(ledger: &Ledger, full: &BTreeSet<SessionId>) -> Option<String> {
+/// The jobs whose runs use the slots of these workers, those with most runs first.
+fn holders_of_slots(ledger: &Ledger, full: &BTreeSet<SessionId>) -> Vec<JobId> {
     let mut counts: BTreeMap<JobId, usize> = BTreeMap::new();
     for run in ledger.open_runs().filter(|run| run.assigned.as_ref().is_some_and(|to| full.contains(&to.session))) {
         *counts.entry(run.job).or_default() += 1;
     }
     let mut jobs: Vec<(usize, JobId)> = counts.into_iter().map(|(job, count)| (count, job)).collect();
     jobs.sort_by_key(|(count, job)| (std::cmp::Reverse(*count), *job));
-    let named: Vec<JobId> = jobs.iter().take(HOLDERS_NAMED).map(|(_, job)| *job).collect();
-    let names: Vec<String> = named.iter().filter_map(|job| Some(format!("`{}`", ledger.job(*job)?.spec.name))).collect();
-    match (names.is_empty(), jobs.len() - named.len()) {
+    jobs.into_iter().map(|(_, job)| job).collect()
+}
+
+/// Names the first of them, as far as the readers of a job may know them.
+fn name_holders(ledger: &Ledger, reader: JobId, jobs: &[JobId]) -> Option<String> {
+    let mut names = Vec::new();
+    for job in jobs.iter().take(HOLDERS_NAMED).filter_map(|job| ledger.packed_job(*job)) {
+        let name = ledger.name_for(reader, job.head().name);
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    match (names.is_empty(), jobs.len() - names.len()) {
         (true, _) => None,
         (false, 0) => Some(names.join(", ")),
         (false, others) => Some(format!("{} and {others} other jobs", names.join(", "))),

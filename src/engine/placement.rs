@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use chrono_flow_ledger::{Ledger, Session};
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::{FLOWS, level_max};
 use chrono_flow_model::rights::invitation;
-use chrono_flow_model::worker::{label_of, selects};
-use chrono_flow_model::{Job, JobId, JobSpec, Reason, RunId, SessionId, WorkerId, WorkerLimits, has_labels};
+use chrono_flow_model::worker::{label_of, selector_text, selects};
+use chrono_flow_model::{Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, WorkerId, WorkerLimits, has_labels};
 
 /// The longest wait of a manual run for a worker.
 pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
@@ -28,6 +27,8 @@ pub struct Fleet {
     /// Also those that have returned with the results of lost runs. Runs wait for that report.
     pub unheard: BTreeSet<SessionId>,
     pub index: FleetIndex,
+    /// The policies and the users of the workers (`Ledger::roster`).
+    pub roster: Ledger,
 }
 
 /// Spares a look at every worker for every run. It is built on demand, and holds as long as only `outstanding` grows.
@@ -35,14 +36,14 @@ pub struct Fleet {
 pub struct FleetIndex {
     /// For the name of a label, the sessions with each value.
     labelled: foldhash::HashMap<String, foldhash::HashMap<String, Vec<SessionId>>>,
-    /// All folders in invitations.
+    /// All folders in invitations, in policies with `workers`, and in `--run-as`.
     folders: Option<BTreeSet<Box<str>>>,
     has_older_workers: Option<bool>,
     takers: foldhash::HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
 }
 
-/// Jobs with the same selector, innermost folder of an invitation, and level have the same takers.
-type Demand = (BTreeMap<String, String>, Option<Box<str>>, u32);
+/// Jobs with the same selector, innermost one of those folders, user and level have the same takers.
+type Demand = (BTreeMap<String, String>, Option<Box<str>>, Option<String>, u32);
 
 /// The lowest gets the next run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -77,13 +78,32 @@ pub fn may_run(job: &JobSpec, labels: &BTreeMap<String, String>, folders: &[Box<
 }
 
 /// Tells whether a worker can take a run of this job now.
-fn taker_of(job: &JobSpec) -> impl Fn(&Health) -> bool {
+fn taker_of<'a>(roster: &'a Ledger, job: &'a JobSpec) -> impl Fn(&Health) -> bool + 'a {
     // Costly, and needed only while there are older workers.
-    let level = LazyCell::new(|| level_of(job));
+    let level = LazyCell::new(|| roster.level_to_run(job));
+    let suits = roster.suits(job);
     move |health| {
-        let is_allowed = health.matches(job) && invitation::allow(health.folders(), &job.name);
+        let is_allowed = health.matches(job) && invitation::allow(health.folders(), &job.name) && suits(&health.session);
         health.takes_work && health.session.slots > 0 && is_allowed && (health.level >= level_max() || health.level >= *level)
     }
+}
+
+/// The wait of a job that matches connected workers, if a policy or `--run-as` keeps it from all of them.
+pub(super) fn lacking_worker(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
+    let suits = ledger.suits(job);
+    let matching = || ledger.sessions().filter(|session| ledger.matches(job, session));
+    if matching().any(|session| suits(session)) || matching().next().is_none() {
+        return None;
+    }
+    if matching().any(|session| ledger.allows_worker(&job.name, &session.worker)) {
+        return Some(Wait { kind: WaitKind::Worker, text: "a worker whose --run-as has a user for this job".into(), locks: Vec::new() });
+    }
+    let binding = ledger.policies_of(&job.name).filter(|(_, policy)| !policy.workers.is_empty());
+    let demands =
+        Vec::from_iter(binding.map(|(folder, it)| format!("{} (`workers` in the policy of `{folder}`)", selector_text(&it.workers))));
+    let own = if job.worker_selector.is_empty() { String::new() } else { format!(" with {}", selector_text(&job.worker_selector)) };
+    let text = format!("a worker{own} to which an admin has granted {}", demands.join(" and "));
+    Some(Wait { kind: WaitKind::Policy, text, locks: Vec::new() })
 }
 
 fn by_value(sessions: &HashMap<SessionId, Health>, label: &str) -> foldhash::HashMap<String, Vec<SessionId>> {
@@ -120,22 +140,24 @@ impl FleetIndex {
         &mut self,
         sessions: &HashMap<SessionId, Health>,
         unheard: &BTreeSet<SessionId>,
+        roster: &Ledger,
         job: &JobSpec,
         level: u32,
     ) -> &mut BinaryHeap<Reverse<Rank>> {
         let FleetIndex { labelled, folders, has_older_workers, takers } = self;
         // The stored level of a job does not cover the variables that it names.
         let has_older_workers = *has_older_workers.get_or_insert_with(|| sessions.values().any(|health| health.level < level_max()));
-        let level = if has_older_workers { level.max(level_of(job)) } else { level };
-        let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
+        let level = if has_older_workers { level.max(roster.level_to_run(job)) } else { level };
+        let invited_for = sessions.values().flat_map(Health::folders).cloned();
+        let folders = folders.get_or_insert_with(|| invited_for.chain(roster.folders_with_own_workers().map(Into::into)).collect());
         let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
-        let demand = (job.worker_selector.clone(), folder, level);
+        let demand = (job.worker_selector.clone(), folder, job.user.as_deref().map(str::to_owned), level);
         takers.entry(demand).or_insert_with(|| {
             for name in job.worker_selector.keys() {
                 labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));
             }
             let having = job.worker_selector.iter().map(|(name, value)| labelled[name].get(value).map_or(&[][..], Vec::as_slice));
-            let may_take = taker_of(job);
+            let may_take = taker_of(roster, job);
             let rank = |(id, health): (&SessionId, &Health)| {
                 (health.level >= level && may_take(health) && !unheard.contains(id)).then(|| Reverse(health.rank(*id)))
             };
@@ -148,7 +170,7 @@ impl FleetIndex {
 
     /// Like `Fleet::take_room_beside`, for many runs. It drops the workers without room, so it needs an index of its own.
     pub(super) fn take_room(&mut self, fleet: &Fleet, job: &JobSpec, level: u32, room: &mut BTreeMap<SessionId, u32>) -> bool {
-        let ranks = self.takers(&fleet.sessions, &fleet.unheard, job, level);
+        let ranks = self.takers(&fleet.sessions, &fleet.unheard, &fleet.roster, job, level);
         while let Some(Reverse(best)) = ranks.peek() {
             if let Some(free) = room.get_mut(&best.id).filter(|free| **free > 0) {
                 *free -= 1;
@@ -192,7 +214,7 @@ impl Fleet {
 
     /// Finds the taker with the lowest rank by the index.
     fn best(&mut self, job: &JobSpec, level: u32) -> Option<Rank> {
-        let (sessions, ranks) = (&self.sessions, self.index.takers(&self.sessions, &self.unheard, job, level));
+        let (sessions, ranks) = (&self.sessions, self.index.takers(&self.sessions, &self.unheard, &self.roster, job, level));
         // A noted rank can only be too low.
         loop {
             let mut noted = ranks.peek_mut()?;
@@ -205,13 +227,13 @@ impl Fleet {
     }
 
     /// The candidates that can take a run of this job now.
-    pub(super) fn takers(&self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> impl Iterator<Item = &Health> {
-        let may_take = taker_of(job);
+    pub(super) fn takers<'a>(&'a self, job: &'a JobSpec, is_candidate: impl Fn(&Health) -> bool) -> impl Iterator<Item = &'a Health> {
+        let may_take = taker_of(&self.roster, job);
         self.sessions.values().filter(move |health| is_candidate(health) && may_take(health))
     }
 
     pub(super) fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
-        let may_take = taker_of(job);
+        let may_take = taker_of(&self.roster, job);
         let candidates =
             self.sessions.iter_mut().filter(|(id, health)| is_candidate(health) && may_take(health) && !self.unheard.contains(id));
         let (id, health) = candidates.min_by_key(|(id, health)| health.rank(**id))?;
@@ -246,7 +268,7 @@ impl Fleet {
 
     /// Takes a free slot of another worker that can run this job. Returns whether there was one.
     pub fn take_room_beside(&self, session: SessionId, job: &JobSpec, room: &mut BTreeMap<SessionId, u32>) -> bool {
-        let is_taker = taker_of(job);
+        let is_taker = taker_of(&self.roster, job);
         let may_take = |id: &SessionId| *id != session && self.sessions.get(id).is_some_and(&is_taker);
         match room.iter_mut().find(|(id, free)| **free > 0 && may_take(id)) {
             Some((_, free)) => {
@@ -259,7 +281,7 @@ impl Fleet {
 
     /// The workers that can run this job, if all of them are full.
     pub fn full_workers(&self, job: &JobSpec) -> Option<BTreeSet<SessionId>> {
-        let may_take = taker_of(job);
+        let may_take = taker_of(&self.roster, job);
         let able = || self.sessions.iter().filter(|(_, health)| may_take(health));
         let is_full = able().next().is_some() && able().all(|(_, health)| health.outstanding >= health.session.slots);
         is_full.then(|| able().map(|(id, _)| *id).collect())
@@ -273,11 +295,15 @@ impl Fleet {
     /// The same for a run that needs a worker of at least this level.
     pub(super) fn why_nobody_from(&self, level: u32, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
         let s = waited_ms / 1000;
+        if let Some(wait) = lacking_worker(&self.roster, job) {
+            return (Reason::NoWorker, format!("it waited {s} s for {}", wait.text));
+        }
+        let suits = self.roster.suits(job);
         let mut fitting = self.sessions.values().filter(|health| health.matches(job)).peekable();
         let whom = if fitting.peek().is_some() {
-            let allowed = Vec::from_iter(fitting.filter(|health| invitation::allow(health.folders(), &job.name)));
+            let allowed = Vec::from_iter(fitting.filter(|health| invitation::allow(health.folders(), &job.name) && suits(&health.session)));
             if let Some(newest) = allowed.iter().map(|health| health.level).max() {
-                if newest < level_of(job).max(level) {
+                if newest < self.roster.level_to_run(job).max(level) {
                     return (Reason::NoWorker, format!("all workers for this job had a version that is too old for it, for {s} s"));
                 }
                 let cause = match holders {
@@ -296,8 +322,7 @@ impl Fleet {
         } else if job.worker_selector.is_empty() {
             "no worker was connected".into()
         } else {
-            let labels: Vec<String> = job.worker_selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            format!("no connected worker has the labels {}", labels.join(", "))
+            format!("no connected worker has the labels {}", selector_text(&job.worker_selector))
         };
         (Reason::NoWorker, format!("{whom} for {s} s"))
     }

@@ -1,9 +1,9 @@
-//! The gate: the line of members of groups, and of runs with `locks`, `needs` or `fan_out` (PROTOCOL I6 to I8). Pure.
+//! The gate: the line of members of groups, and of runs with `locks`, `needs`, `fan_out` or a `runs_max` (PROTOCOL I6 to I8, L2). Pure.
 //!
 //! - `line` chooses the runs that get a worker, and those that have waited too long. `apply` checks each choice again.
 //! - `rules` decides about one run. `limits` says how long it may wait, and `parallel` how many parts may run.
 //! - `places` counts the use of locks during one plan. `words` tells people who waits for whom.
-//! - `gaps`: the time and the slots that backfills may use.
+//! - `gaps`: the time and the slots that backfills may use. `shares`: the places within `runs_max`.
 
 mod gaps;
 mod limits;
@@ -11,6 +11,7 @@ mod line;
 mod parallel;
 mod places;
 mod rules;
+mod shares;
 mod words;
 
 pub(super) use gaps::Coming;

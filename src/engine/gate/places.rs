@@ -7,15 +7,11 @@ use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::{Lock, Per, RunId, UnixMs, WorkerId};
 
 /// The one order of all queues. Backfills come last (PROTOCOL J5).
-pub fn rank(ledger: &Ledger, run: &OpenRun) -> (bool, Reverse<i32>, UnixMs, Option<u32>, RunId) {
+pub fn rank(ledger: &Ledger, run: &OpenRun) -> (bool, Reverse<i32>, bool, UnixMs, Option<u32>, RunId) {
     let part = ledger.membership(run.id).and_then(|place| place.part);
-    (
-        ledger.backfill_of(run.id).is_some(),
-        Reverse(ledger.ties(run.job).map_or(0, |ties| ties.priority)),
-        ledger.waits_since(run),
-        part,
-        run.id,
-    )
+    // A large fan-out must not make the other jobs of its folder miss their fires.
+    let gives_way = part.is_some() && ledger.has_run_limit(run.job) && ledger.locks_for(run).is_empty();
+    (ledger.backfill_of(run.id).is_some(), Reverse(ledger.priority_of(run.job)), gives_way, ledger.waits_since(run), part, run.id)
 }
 
 #[derive(Default)]

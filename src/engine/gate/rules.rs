@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::Stay;
@@ -16,6 +15,7 @@ use super::gaps::{Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, is
 use super::limits::{Waited, is_under_way, may_start_late};
 use super::parallel::{Clash, clash, is_behind_parts, room_for_parts};
 use super::places::Places;
+use super::shares::Shares;
 use super::words::awaited;
 
 /// A fan-out keeps this many shards open for each slot of its workers.
@@ -78,6 +78,7 @@ pub struct Pass<'a> {
     fleet: &'a mut Fleet,
     coming: Coming<'a>,
     places: Places<'a>,
+    shares: Shares<'a>,
     specs: BTreeMap<JobId, Option<Rc<JobSpec>>>,
     /// The number of runs of each job that go on waiting.
     waiting: BTreeMap<JobId, u32>,
@@ -96,6 +97,7 @@ impl<'a> Pass<'a> {
             fleet,
             coming,
             places: Places::default(),
+            shares: Shares::default(),
             specs: BTreeMap::new(),
             waiting: BTreeMap::new(),
             room_for_parts: BTreeMap::new(),
@@ -122,9 +124,14 @@ impl<'a> Pass<'a> {
 
         // Most runs of a long line don't come this far, so their jobs are not parsed.
         let Some(demand) = self.demand(run) else { return Break(Ruling::Wait) };
+        // Without locks, a full folder spares the look at the workers. With them, their limits come first.
+        if demand.locks.is_empty() {
+            self.check_share(run, waited, &demand.spec)?;
+        }
         let supply = self.supply(&demand);
         self.check_forgotten_worker(run, supply)?;
         self.check_locks(run, waited, &demand, supply)?;
+        self.check_share(run, waited, &demand.spec)?;
         self.check_deadline(run, waited, &demand, supply)?;
         Continue((demand, supply))
     }
@@ -216,6 +223,36 @@ impl<'a> Pass<'a> {
         }
     }
 
+    /// A fire waits for a place in its folder as it would for a slot. Work that has begun, or that a person has asked for, waits longer.
+    fn check_share(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec) -> Check {
+        let Pass { ledger, now, .. } = *self;
+        let Some(full) = self.shares.full(ledger, run, now) else { return Continue(()) };
+        let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / 1000, full.text(ledger))));
+        if run.trigger == Trigger::Schedule {
+            let waited_ms = waited.unblock(ledger, run, now);
+            if waited_ms > i64::from(spec.start_deadline_s) * 1000 && !may_start_late(ledger, run, spec, waited_ms, now) {
+                return missed(waited_ms);
+            }
+        } else {
+            waited.excuse();
+            // Their groups limit their number.
+            if ledger.is_part(run.id) || ledger.backfill_of(run.id).is_some() || ledger.is_final_run(run.id) {
+                return Break(Ruling::Wait);
+            }
+            let waited_ms = now.since(ledger.waits_since(run));
+            if waited_ms > MANUAL_WAIT_MS.max(i64::from(spec.catch_up_window_s) * 1000) {
+                return missed(waited_ms);
+            }
+        }
+        if matches!(run.trigger, Trigger::Schedule | Trigger::Manual | Trigger::After) && self.is_one_too_many(run, spec.queue_max) {
+            return Break(Ruling::Skip(
+                Reason::Missed,
+                format!("`queue_max` runs of the job were already waiting for {}", full.text(ledger)),
+            ));
+        }
+        Break(Ruling::Wait)
+    }
+
     /// A run that has waited too long for a worker is skipped.
     fn check_deadline(&mut self, run: &OpenRun, waited: &mut Waited, demand: &Demand, supply: Supply) -> Check {
         let waited_ms = waited.unblock(self.ledger, run, self.now);
@@ -245,11 +282,14 @@ impl<'a> Pass<'a> {
             return if is_backfill { Ruling::Wait } else { Ruling::Skip(Reason::QueueFull, cause.into()) };
         }
         let Supply::Workers { slots } = supply else { return Ruling::Wait };
-        let least = if earlier == 0 && spec.locks.is_empty() && !is_backfill { OPEN_SHARDS_MIN } else { WAITING_SHARDS_MIN };
+        let runs_max = self.ledger.run_limits(run.job).map(|(_, max)| max).min();
+        let slots = runs_max.map_or(slots, |max| slots.min(max));
+        let may_wait = earlier > 0 || !spec.locks.is_empty() || is_backfill || runs_max.is_some();
+        let least = if may_wait { WAITING_SHARDS_MIN } else { OPEN_SHARDS_MIN };
         Ruling::Spread { room: slots.saturating_mul(SHARDS_PER_SLOT).max(least) }
     }
 
-    /// Chooses a worker, and counts the run for its locks and for `parallel_max`.
+    /// Chooses a worker, and counts the run for its locks, its folders and `parallel_max`.
     fn admit(&mut self, run: &OpenRun, demand: &Demand) -> Option<SessionId> {
         let Pass { ledger, now, coming, .. } = *self;
         // A backfill leaves the slots that live runs will need.
@@ -262,6 +302,7 @@ impl<'a> Pass<'a> {
         let session = other.or_else(|| self.fleet.choose_among(&demand.spec, is_candidate))?;
 
         self.places.take(demand.locks, &ledger.session(session)?.worker);
+        self.shares.take(ledger, run);
         if let Some(Some(room)) = self.room_for_parts.get_mut(&run.job) {
             *room = room.saturating_sub(1);
         }
@@ -320,8 +361,16 @@ impl<'a> Pass<'a> {
         }
         let Some(worker) = demand.worker else { return self.fleet.why_nobody_from(demand.level, &demand.spec, waited_ms, None) };
         let cause = match self.fleet.sessions.values().find(|health| health.session.worker == *worker) {
+            _ if !self.ledger.allows_worker(&demand.spec.name, worker) => {
+                format!("the worker {worker} is not one of the `workers` in the policy of the job's folder")
+            }
+            Some(health) if !self.ledger.suits(&demand.spec)(&health.session) => {
+                format!("the worker {worker} has no user for this job (--run-as)")
+            }
             Some(health) if health.level < FLOWS => format!("the version of the worker {worker} was too old for fan-outs"),
-            Some(health) if health.level < level_of(&demand.spec) => format!("the version of the worker {worker} was too old for this job"),
+            Some(health) if health.level < self.ledger.level_to_run(&demand.spec) => {
+                format!("the version of the worker {worker} was too old for this job")
+            }
             _ if self.ledger.is_drained(worker) => format!("the worker {worker} was drained for {s} s"),
             _ => format!("the worker {worker} was away, or could not take this job, for {s} s"),
         };

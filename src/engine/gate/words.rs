@@ -10,6 +10,8 @@ use chrono_flow_model::{JobId, Lock, LockInfo, LockUser, Per, RunId, Trigger, Un
 use super::gaps::{fire_in_the_way, last_places};
 use super::parallel::{is_behind_parts, room_for_parts};
 use super::places::{Places, rank};
+use super::shares::Shares;
+use crate::placement::lacking_worker;
 
 /// A text names this many holders of a lock.
 const NAMED_MAX: usize = 3;
@@ -21,7 +23,7 @@ pub fn lock_infos(ledger: &Ledger, now: UnixMs) -> Vec<LockInfo> {
         job_id: Some(run.job),
         job_name: run.job(ledger).map(|job| job.head().name.to_owned()),
         worker_id: ledger.worker_of(run).or(ledger.only_worker(run)).cloned(),
-        priority: ledger.ties(run.job).map_or(0, |ties| ties.priority),
+        priority: ledger.priority_of(run.job),
         since: if run.assigned.is_some() { run.start_at } else { ledger.waits_since(run) },
     };
     let info = |name: &str, Lock { max, per }| {
@@ -50,9 +52,10 @@ fn is_waiting(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
     run.assigned.is_none() && run.start_at <= now && ledger.is_gated(run) && !ledger.is_spread(run.id)
 }
 
-/// The wait of a run at the gate. It names no job of another folder.
+/// The wait of a run at the gate, or of one that a policy or `--run-as` keeps from all workers. It names no job of another folder.
 pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
-    ledger.open_run(run).filter(|run| is_waiting(ledger, run, now)).map(|run| awaited(ledger, run, now))
+    let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id))?;
+    if ledger.is_gated(run) { Some(awaited(ledger, run, now)) } else { for_policy(ledger, run, now) }
 }
 
 /// The wait of a due run that does not pass the gate, if older workers can't take it.
@@ -70,6 +73,8 @@ pub(super) fn awaited(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Wait {
     for_earlier_run(ledger, run)
         .or_else(|| for_live_runs(ledger, run, now))
         .or_else(|| for_need(ledger, run, now))
+        .or_else(|| for_locks(ledger, run).filter(|wait| wait.kind == WaitKind::Lock))
+        .or_else(|| for_policy(ledger, run, now))
         .or_else(|| for_locks(ledger, run))
         .unwrap_or_else(|| for_worker(ledger, run))
 }
@@ -140,6 +145,16 @@ fn for_locks(ledger: &Ledger, run: &OpenRun) -> Option<Wait> {
     Some(wait(WaitKind::Turn, format!("its turn at `{}`, which an earlier run may have reserved, and for {worker}", locks.join("`, `"))))
 }
 
+fn for_policy(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
+    if let Some(full) = Shares::default().full(ledger, run, now) {
+        return Some(wait(WaitKind::Policy, full.text(ledger)));
+    }
+    let job = ledger.job(run.job)?.spec;
+    let Some(worker) = ledger.only_worker(run) else { return lacking_worker(ledger, &job) };
+    let text = format!("the worker {worker}, which is not one of the `workers` in the policy of the job's folder");
+    (!ledger.allows_worker(&job.name, worker)).then(|| wait(WaitKind::Policy, text))
+}
+
 fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
     let version = new_feature(ledger, run).map(|it| format!(", and {it}")).unwrap_or_default();
     match ledger.only_worker(run) {
@@ -162,6 +177,8 @@ fn new_feature(ledger: &Ledger, run: &OpenRun) -> Option<&'static str> {
         Some("older ones can't run a repeat")
     } else if job.level() >= OCCURRENCES {
         Some("older ones don't know all fields of the job")
+    } else if ledger.uses_stored_secrets(&job.unpack().spec) {
+        Some("older ones can't receive stored secrets")
     } else if level_of(&job.unpack().spec) >= OCCURRENCES {
         Some("older ones don't set CHRONO_FLOW_DATE, CHRONO_FLOW_TIME_ZONE or CHRONO_FLOW_MOVED_FROM")
     } else {

@@ -6,7 +6,7 @@ use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::{
-    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo,
+    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, Trigger, UnixMs, WorkerInfo,
 };
 
 /// An instant without seconds stands for its whole minute.
@@ -22,6 +22,8 @@ pub struct Facts {
     pub now: UnixMs,
     /// The current pause of a folder of the job.
     pub paused_by: Option<PausedBy>,
+    /// The current policies of its folders.
+    pub policies: Vec<Policy>,
     /// The time of the backup, while the cluster is on hold after a restore.
     pub hold: Option<UnixMs>,
     /// The runs of the job at the instant, and before it.

@@ -1,6 +1,8 @@
 //! Explains an instant for which the history has a run.
 
 use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState, Trigger, WaitKind};
@@ -28,6 +30,7 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
         let (since, event) = ending::released_at(run).map_or((run.scheduled_at, "it was due"), |at| (at.min(started), "its turn came"));
         explanation.evidence.push(format!("It started at {started}, {} after {event}.", ending::span(started.since(since))));
     }
+    advise_on_value(explanation, run, spec);
     if let Some(flow) = &facts.flow {
         explain_member(explanation, run, flow);
     }
@@ -44,10 +47,28 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     }
 }
 
+/// A resume would bring the same value again.
+fn advise_on_value(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
+    if run.state == RunState::Failed
+        && run.started_at.is_none()
+        && let Err(Refusal { name, .. }) = spec.declared().check(&run.parameters)
+    {
+        explanation.advice.push(if run.flow.as_ref().is_some_and(|place| place.step > 0) {
+            format!("Let an earlier step write a valid `{name}`, and repeat it: `chrono-flow run repeat {} --from JOB`.", run.id)
+        } else {
+            format!("To give a valid value: `chrono-flow job run {} -p {}=VALUE`.", operand(&spec.name), operand(&name))
+        });
+        explanation.advice.push(format!("To see the rule: `chrono-flow job show {}`.", operand(&spec.name)));
+    }
+}
+
 /// Advises on the `locks` and `needs` that a run waits for, or has waited for in vain.
 fn advise_on_wait(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
     let wait = run.waits_for.as_deref();
     let kind = wait.map(|wait| wait.kind);
+    if kind == Some(WaitKind::Policy) {
+        explanation.advice.push(show_policy(spec));
+    }
     let is_any_lock = run.reason == Some(Reason::Lock) || kind == Some(WaitKind::Turn);
     let is_full = |name: &str| wait.is_some_and(|wait| wait.locks.iter().any(|full| full == name));
     for lock in spec.locks.iter().filter(|lock| is_any_lock || is_full(lock)) {
@@ -56,6 +77,10 @@ fn advise_on_wait(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
     for need in spec.needs.iter().filter(|_| run.reason == Some(Reason::Needs) || kind == Some(WaitKind::Needs)) {
         explanation.advice.push(format!("To check the job that it needs: `chrono-flow why {}`.", operand(&need.job)));
     }
+}
+
+fn show_policy(spec: &JobSpec) -> String {
+    format!("To see the limits of the folder, which an admin sets: `chrono-flow folder show {}`.", operand(split(&spec.name).0))
 }
 
 fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) -> String {
@@ -98,7 +123,9 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
             if spec.catch_up == CatchUp::None {
                 explanation.advice.push("To start missed runs late: `--catch-up last`.".to_owned());
             }
-            if !ending::is_of_outage(run) {
+            if !ending::is_of_outage(run) && facts.policies.iter().any(|policy| policy.runs_max.is_some()) {
+                explanation.advice.push(show_policy(spec));
+            } else if !ending::is_of_outage(run) {
                 explanation
                     .advice
                     .push("Raise `--slots` of the workers, or add workers. The page Plan shows when they are full.".to_owned());
@@ -113,6 +140,9 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
         Some(Reason::Calendar) => explanation.advice.extend(spec.calendar.as_deref().map(show_calendar)),
         Some(Reason::Unknown) => {
             explanation.advice = vec!["Check whether the original server has run it, and whether it still runs on a worker.".to_owned()]
+        }
+        Some(Reason::NoWorker) if facts.policies.iter().any(|policy| !policy.workers.is_empty()) => {
+            explanation.advice.push(show_policy(spec))
         }
         Some(Reason::NoWorker) => explanation.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned()],
         Some(Reason::Paused) => {

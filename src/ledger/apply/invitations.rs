@@ -67,7 +67,8 @@ impl Ledger {
     /// Stores the stay of a worker that has joined before level 7, so that it outlasts its invitation and this ledger.
     pub(super) fn settle_stay(&mut self, worker: &WorkerId) {
         if let Some(invited) = self.invited_worker(worker).filter(|invited| invited.stay.is_none() && self.level() >= STAYS) {
-            let invited = InvitedWorker { stay: Some(self.stay_of(worker)), ..invited };
+            let chose_name = self.invitation(&invited.invitation).is_some_and(|invitation| invitation.is_shared());
+            let invited = InvitedWorker { stay: Some(self.stay_of(worker)), chose_name, ..invited };
             self.keep(INVITED_WORKER.name, &worker.0, serde_json::to_string(&invited).ok());
         }
     }
@@ -115,7 +116,11 @@ impl Ledger {
         invitation.first_used_at = invitation.first_used_at.or(has_stays.then_some(at));
         self.keep(INVITATION.name, &hash, serde_json::to_string(&invitation).ok());
         let stay = has_stays.then(|| invitation.stay());
-        let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at, stay };
+        let chose_name = has_stays && invitation.is_shared();
+        if chose_name {
+            self.withdraw_grants(worker);
+        }
+        let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at, stay, chose_name };
         self.keep(INVITED_WORKER.name, &worker.0, serde_json::to_string(&invited).ok());
         Reply::Done
     }

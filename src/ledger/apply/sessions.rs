@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::command::{Assign, Command, Effect, ForeignRun, Reply};
 use crate::packed::{Head, PackedJob};
 use crate::state::{Assignment, Ledger, OpenRun, Session};
-use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
+use chrono_flow_model::level::{OCCURRENCES, TEAMS};
+use chrono_flow_model::settings::{ACCOUNTS, DRAINED, INVITED_WORKER, WORKER_LABELS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
 
@@ -106,6 +106,7 @@ impl Ledger {
             self.work.adopted.insert(id, ());
         }
         self.flows.index_locks(&run);
+        self.take_place(&run);
         self.open_of_job.insert((run.job, id), ());
         self.open.insert(id, Arc::new(run));
     }
@@ -149,7 +150,9 @@ impl Ledger {
             over.remove(&assigned.session);
         }
         for id in over {
-            self.sessions.remove(&id);
+            if let Some(session) = self.sessions.remove(&id).filter(|_| self.level() >= TEAMS) {
+                self.keep(ACCOUNTS.name, &session.data_dir.to_string(), None);
+            }
             turn.touch(Effect::Session(id));
         }
         Reply::Done

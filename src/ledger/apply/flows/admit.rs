@@ -58,7 +58,7 @@ impl Ledger {
 
     /// Whether all runs of this job pass the gate.
     pub fn is_gated_job(&self, job: JobId) -> bool {
-        self.ties(job).is_some_and(|ties| ties.waits() || ties.fan_out.is_some())
+        self.ties(job).is_some_and(|ties| ties.waits() || ties.fan_out.is_some()) || self.has_run_limit(job)
     }
 
     /// Whether only `Admit` can assign this run.
@@ -119,7 +119,8 @@ impl Ledger {
             let Lock { max, per } = self.lock(name).unwrap_or_default();
             self.holders(name).filter(|holder| per == Per::Cluster || self.worker_of(holder) == Some(worker)).count() < max as usize
         };
-        let fits = self.fan_out_of(&run).is_none() && self.only_worker(&run).is_none_or(|bound| bound == worker);
+        let fits =
+            self.fan_out_of(&run).is_none() && self.only_worker(&run).is_none_or(|bound| bound == worker) && self.may_assign(&run, worker);
         if !fits || !self.locks_for(&run).iter().all(|name| has_room(name)) || !self.hand_values(turn, at, &run) {
             return;
         }

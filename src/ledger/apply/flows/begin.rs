@@ -7,8 +7,7 @@ use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::groups::{End, Group, GroupId, Member, Seat, derived_id};
 use crate::state::{Ledger, OpenRun, Session};
-use chrono_flow_model::level::FLOWS;
-use chrono_flow_model::rights::invitation;
+use chrono_flow_model::level::{FLOWS, TEAMS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::{Stay, selects};
 use chrono_flow_model::{InvitedWorker, JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
@@ -79,19 +78,15 @@ impl Ledger {
     /// Temporary ones that have left don't.
     pub fn workers_for(&self, job: &JobSpec) -> Vec<WorkerId> {
         let newest: BTreeMap<_, _> = self.sessions.values().map(|session| (&session.worker, session)).collect();
-        let is_allowed =
-            |worker| self.invited_worker(worker).is_none_or(|it| it.key.is_some() && invitation::allow(&it.limits.folders, &job.name));
         let has_left = |session: &Session| session.ended_at.is_some() && self.stay_of(&session.worker) == Stay::Temporary;
-        let able = newest.into_values().filter(|session| session.slots > 0 && is_allowed(&session.worker) && !has_left(session));
-        let matching = able.filter(|session| selects(&job.worker_selector, &session.worker, &self.labelled(session).labels));
-        let mut workers = Vec::from_iter(matching.map(|session| session.worker.clone()));
+        // A worker of the folder that only lacks the job's `user` gets a part, so that the missing work is on record.
+        let suits = self.suits_as(job, None);
+        let able = newest.into_values().filter(|it| it.slots > 0 && !has_left(it) && (self.level() < TEAMS || suits(it)));
+        let mut workers = Vec::from_iter(able.filter(|session| self.matches(job, session)).map(|session| session.worker.clone()));
         for (worker, InvitedWorker { limits, .. }) in self.never_returned() {
-            let mut labels = limits.labels.clone();
-            for (name, value) in self.label_overrides(&worker) {
-                labels.remove(&name);
-                labels.extend(value.map(|value| (name, value)));
-            }
-            workers.extend((limits.allow(&job.name) && selects(&job.worker_selector, &worker, &labels)).then_some(worker));
+            let labels = self.teams.granted.get(&worker).cloned().unwrap_or_default();
+            let is_allowed = limits.allow(&job.name) && self.allows_worker(&job.name, &worker);
+            workers.extend((is_allowed && selects(&job.worker_selector, &worker, &labels)).then_some(worker));
         }
         workers.sort();
         workers

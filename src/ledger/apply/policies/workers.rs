@@ -1,0 +1,111 @@
+//! The workers that a job must not or can't use, although they match it: by a policy (PROTOCOL L1), and by their `--run-as`.
+
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::state::{Ledger, Session};
+use chrono_flow_model::jobs::spec_text::level_of;
+use chrono_flow_model::level::TEAMS;
+use chrono_flow_model::settings::WORKER_LABELS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::worker::{NAME_LABEL, selects};
+use chrono_flow_model::{Accounts, JobSpec, Policy, WorkerId};
+
+impl Ledger {
+    /// A ledger with only the workers and the settings. Whoever keeps it holds on to no jobs and runs.
+    #[doc(hidden)]
+    pub fn roster(&self) -> Ledger {
+        let Ledger { level, sessions, settings, teams, .. } = self;
+        Ledger { level: *level, sessions: sessions.clone(), settings: settings.clone(), teams: teams.clone(), ..Ledger::default() }
+    }
+
+    /// The level that a worker needs for this job.
+    #[doc(hidden)]
+    pub fn level_to_run(&self, job: &JobSpec) -> u32 {
+        level_of(job).max(if self.uses_stored_secrets(job) { TEAMS } else { 1 })
+    }
+
+    /// Whether the policies of its folders let a job with this name run on a worker.
+    #[doc(hidden)]
+    pub fn allows_worker(&self, job: &str, worker: &WorkerId) -> bool {
+        self.policies_of(job).all(|(_, policy)| self.meets(policy, worker))
+    }
+
+    /// Whether a worker is one of the `workers` of a policy.
+    #[doc(hidden)]
+    pub fn meets(&self, policy: &Policy, worker: &WorkerId) -> bool {
+        if mutation::is(Mutation::TrustsOwnLabels)
+            && self.sessions().any(|it| it.worker == *worker && selects(&policy.workers, worker, &it.labels))
+        {
+            return true;
+        }
+        policy.workers.iter().all(|(name, wanted)| match self.teams.granted.get(worker).and_then(|labels| labels.get(name)) {
+            Some(granted) => granted == wanted,
+            None => name == NAME_LABEL && *wanted == worker.0 && !self.has_chosen_its_name(worker),
+        })
+    }
+
+    /// A worker with the cluster secret can do all that an admin can, so its name counts.
+    fn has_chosen_its_name(&self, worker: &WorkerId) -> bool {
+        let is_shared = |hash: &str| self.invitation(hash).is_some_and(|invitation| invitation.is_shared());
+        self.invited_worker(worker).is_some_and(|invited| invited.chose_name || is_shared(&invited.invitation))
+    }
+
+    /// None for a worker of an earlier release.
+    #[doc(hidden)]
+    pub fn accounts_of(&self, session: &Session) -> Option<&Accounts> {
+        self.teams.accounts.get(&session.data_dir).map(|accounts| &**accounts)
+    }
+
+    /// Tells whether policies and `--run-as` let a worker have the job. If no known worker has a user for it, waiting would not help. Then
+    /// any may have it, and the run fails at once with the reason.
+    #[doc(hidden)]
+    pub fn suits<'a>(&'a self, job: &'a JobSpec) -> impl Fn(&Session) -> bool + 'a {
+        self.suits_as(job, job.user.as_deref())
+    }
+
+    pub(crate) fn suits_as<'a>(&'a self, job: &'a JobSpec, user: Option<&'a str>) -> impl Fn(&Session) -> bool + 'a {
+        let has_user = move |session: &Session| self.accounts_of(session).is_none_or(|accounts| accounts.serve(&job.name, user));
+        let is_allowed = |session: &Session| self.allows_worker(&job.name, &session.worker);
+        let has_home = LazyCell::new(move || self.sessions.values().any(|it| has_user(it) && is_allowed(it) && self.matches(job, it)));
+        move |session| is_allowed(session) && (has_user(session) || !*has_home)
+    }
+
+    /// Whether a worker has the labels of a job, and is invited for its folder.
+    #[doc(hidden)]
+    pub fn matches(&self, job: &JobSpec, session: &Arc<Session>) -> bool {
+        selects(&job.worker_selector, &session.worker, &self.labelled(session).labels)
+            && self.invited_worker(&session.worker).is_none_or(|invited| invited.key.is_some() && invited.limits.allow(&job.name))
+    }
+
+    /// The folders at which `suits` can change its answer.
+    #[doc(hidden)]
+    pub fn folders_with_own_workers(&self) -> impl Iterator<Item = &str> {
+        let of_policies = self.policies().filter(|(_, policy)| !policy.workers.is_empty()).map(|(folder, _)| folder);
+        of_policies.chain(self.teams.accounts.values().flat_map(|accounts| &accounts.rules).map(|(folder, _)| folder.as_str()))
+    }
+
+    pub(super) fn index_grants(&mut self, worker: WorkerId) {
+        let mut labels = self.invited_worker(&worker).map(|invited| invited.limits.labels).unwrap_or_default();
+        for (name, value) in self.label_overrides(&worker) {
+            labels.remove(&name);
+            labels.extend(value.map(|value| (name, value)));
+        }
+        if labels.is_empty() {
+            self.teams.granted.remove(&worker);
+        } else {
+            self.teams.granted.insert(worker, Arc::new(labels));
+        }
+    }
+
+    /// A machine that chooses the name of an earlier one does not inherit the labels that open a folder to it.
+    pub(crate) fn withdraw_grants(&mut self, worker: &WorkerId) {
+        let wanted = BTreeSet::from_iter(self.policies().flat_map(|(_, policy)| policy.workers.clone()));
+        for (name, value) in self.label_overrides(worker) {
+            if value.is_some_and(|value| wanted.contains(&(name.clone(), value))) {
+                self.keep(WORKER_LABELS.name, &format!("{worker}/{name}"), None);
+            }
+        }
+    }
+}
