@@ -48,6 +48,7 @@ fn main() -> anyhow::Result<()> {
         ("fleet", scale::fleet::run),
         ("flows", |effort| support::flows::run::<cluster::Cluster>(effort, 25)),
         ("backfill", support::backfill::run::<cluster::Cluster>),
+        ("teams", support::teams::run::<cluster::Cluster>),
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use chrono_flow::model::{JobSpec, Overlap};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::figures::median;
 use super::starts::{Fifo, Lateness, jobs};
-use super::versus::Side;
+use super::versus::{Side, send};
 use super::{EXE, Effort, directory, now};
 
 const RATE: usize = 100;
@@ -39,19 +39,14 @@ fn round(side: &mut impl Side, load: Option<(&str, u32)>) -> Result<[f64; 3]> {
     let (fifo, name) = (Fifo::new(dir.path())?, begin.0.to_string());
     side.add(jobs(RATE, SECONDS, begin + AHEAD_MS, &name, &fifo).collect())?;
     let backfill = load.map(|(command, parallel_max)| {
-        let job = post(side, "/jobs", &json!(JobSpec { overlap: Overlap::Allow, ..JobSpec::new(&name, "@hourly", command) }))?;
+        let job = send(side, "POST", "/jobs", &json!(JobSpec { overlap: Overlap::Allow, ..JobSpec::new(&name, "@hourly", command) }))?;
         let asked = json!({"from": "2020-01-01T00:00:00Z", "until": "2025-01-01T00:00:00Z", "only": "all", "parallel_max": parallel_max});
-        post(side, &format!("/jobs/{}/backfills", job["id"]), &asked)
+        send(side, "POST", &format!("/jobs/{}/backfills", job["id"]), &asked)
     });
     let (backfill, late) = (backfill.transpose()?, Lateness::of(&fifo.read(RATE * SECONDS)?));
     let Some(backfill) = backfill else { return Ok([0.0, late.p50, late.p99]) };
-    let progress = post(side, &format!("/backfills/{}/cancel", backfill["id"].as_str().unwrap_or_default()), &json!({}))?;
+    let progress = send(side, "POST", &format!("/backfills/{}/cancel", backfill["id"].as_str().unwrap_or_default()), &json!({}))?;
     let done = progress["succeeded"].as_f64().unwrap_or_default();
     ensure!(done > 0.0, "the backfill has run nothing: {progress}");
     Ok([done * 1000.0 / now().since(begin) as f64, late.p50, late.p99])
-}
-
-fn post(side: &impl Side, path: &str, body: &Value) -> Result<Value> {
-    let answer = ureq::post(side.url(path)?).header("content-type", "application/json").send(body.to_string())?;
-    Ok(serde_json::from_reader(answer.into_body().into_reader())?)
 }

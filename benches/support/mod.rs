@@ -8,6 +8,7 @@ pub mod figures;
 pub mod flows;
 pub mod occurrences;
 pub mod starts;
+pub mod teams;
 pub mod versus;
 
 use std::time::Duration;

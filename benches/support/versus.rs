@@ -37,6 +37,14 @@ pub trait Side: Sized {
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()>;
 }
 
+/// Calls the API. An empty answer is null.
+pub fn send(side: &impl Side, method: &str, path: &str, body: &Value) -> Result<Value> {
+    let request = ureq::http::Request::builder().method(method).uri(side.url(path)?).header("content-type", "application/json");
+    let answer = if body.is_null() { ureq::run(request.body(())?) } else { ureq::run(request.body(body.to_string())?) };
+    let text = answer?.into_body().read_to_string()?;
+    Ok(if text.is_empty() { Value::Null } else { serde_json::from_str(&text)? })
+}
+
 /// The request for a job. It has no defaults, because an older program refuses fields that it does not know.
 pub fn body(job: &JobSpec) -> String {
     static DEFAULTS: LazyLock<Value> = LazyLock::new(|| json!(JobSpec::new("", "", "")));

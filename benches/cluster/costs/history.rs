@@ -118,6 +118,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
+        secrets: Vec::new(),
         started_at: Some(at),
         finished_at: Some(at),
         exit_code: Some(0),

@@ -190,7 +190,8 @@ impl Light {
         let (state, worker) = (self.state.borrow(), self.name.clone());
         let Some(SessionOpened { cluster, session, grant }) = &state.opened else {
             let (data_dir, address) = (self.data_dir, String::new());
-            let caller = chrono_flow::agent::calls::Caller { worker, data_dir, address, labels: labels(self.number), slots: SLOTS };
+            let caller =
+                chrono_flow::agent::calls::Caller { worker, data_dir, address, labels: labels(self.number), slots: SLOTS, accounts: None };
             return ControllerRequest::OpenSession { request: caller.open_session(Default::default(), now()) };
         };
         let heartbeat = Heartbeat {
@@ -207,6 +208,7 @@ impl Light {
             version: Some(NodeVersion::OWN),
             git_commit: None,
             findings: Vec::new(),
+            secret_files: None,
             level: Some(chrono_flow::level::level_max()),
         };
         ControllerRequest::Heartbeat { heartbeat }
@@ -217,7 +219,16 @@ impl Light {
         let opened = state.opened.as_ref().filter(|_| state.leader == index && reported.is_empty() && !state.ends.is_empty())?;
         let (cluster, ledger, session, runs) = (opened.cluster, opened.grant.ledger, opened.session, state.ends.clone());
         reported.extend(runs.iter().map(|end| end.run));
-        let report = Report { cluster, ledger, worker: self.name.clone(), session, runs, usage: Vec::new(), values: Vec::new() };
+        let report = Report {
+            cluster,
+            ledger,
+            worker: self.name.clone(),
+            session,
+            runs,
+            usage: Vec::new(),
+            values: Vec::new(),
+            secrets: Vec::new(),
+        };
         Some(ControllerRequest::Report { report })
     }
 

@@ -4,24 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Token;
+use super::turns::{self, Place, Team, Turns};
 use chrono_flow_model::RunId;
-
-/// Runs that are due start by priority, and then by time. But a shard lets one other run of its priority follow, so that a large
-/// fan-out does not hold up other jobs.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
-    /// The negative priority.
-    pub rank: i64,
-    pub is_shard: bool,
-    /// BOOTTIME.
-    pub start_at_us: i64,
-    pub arrival: u64,
-    pub run: RunId,
-}
+use chrono_flow_model::testing::mutation::{self, Mutation};
 
 #[derive(Default)]
 pub(super) struct Queue {
     places: BTreeSet<Place>,
+    /// The same runs by folder.
+    turns: Turns,
     /// Whether the last start was that of a shard.
     was_shard: bool,
     /// By directory. No entry is empty.
@@ -39,18 +30,25 @@ struct Silent {
 impl Queue {
     pub fn insert(&mut self, place: Place) {
         self.places.insert(place);
+        self.turns.insert(place);
     }
 
     pub fn remove(&mut self, place: &Place) {
+        self.turns.remove(place);
         if !self.places.remove(place) {
             self.silent.retain(|_, silent| !silent.aside.remove(place) || silent.is_of_use());
         }
     }
 
-    /// The next run to start.
-    pub fn first_due(&self, now_us: i64) -> Option<Place> {
-        let due = self.heads().filter(|place| place.start_at_us <= now_us);
-        due.min_by_key(|place| Place { is_shard: place.is_shard && self.was_shard, ..**place }).copied()
+    /// The run that gets a free slot. `holders` has the folder of each slot that is taken.
+    pub fn next(&mut self, now_us: i64, holders: impl Iterator<Item = Team>) -> Option<Place> {
+        let Some(first) = turns::first_due(self.heads(), now_us, self.was_shard) else {
+            self.turns.end_contest();
+            return None;
+        };
+        let has_turns = self.turns.matter(|| now_us - self.next_start_us().unwrap_or(now_us)) && !mutation::is(Mutation::NoTurns);
+        // The trial of a silent directory is in no folder's line.
+        Some(if has_turns && self.places.contains(&first) { self.turns.choose(first, now_us, holders) } else { first })
     }
 
     pub fn next_start_us(&self) -> Option<i64> {
@@ -60,11 +58,7 @@ impl Queue {
     /// The earliest shard and other run of each priority, in the queue and in each directory that nobody is trying.
     fn heads(&self) -> impl Iterator<Item = &Place> {
         let untried = self.silent.values().filter(|silent| silent.trial.is_none()).map(|silent| &silent.aside);
-        untried.chain([&self.places]).flat_map(|places| {
-            std::iter::successors(places.first(), |head| {
-                places.range(Place { start_at_us: i64::MAX, arrival: u64::MAX, ..**head }..).next()
-            })
-        })
+        untried.chain([&self.places]).flat_map(turns::heads)
     }
 
     pub fn len(&self) -> usize {
@@ -80,12 +74,14 @@ impl Queue {
         let silent = dir.and_then(|dir| self.silent.get_mut(dir)).filter(|silent| silent.trial.is_some());
         let Some(silent) = silent else { return false };
         self.places.remove(&place);
+        self.turns.remove(&place);
         silent.aside.insert(place);
         true
     }
 
     /// Notes that a run in `dir` is starting.
-    pub fn starts(&mut self, place: Place, token: Token, dir: Option<&str>) {
+    pub fn starts(&mut self, place: Place, now_us: i64, token: Token, dir: Option<&str>) {
+        self.turns.starts(place, now_us);
         self.was_shard = place.is_shard;
         if let Some(silent) = dir.and_then(|dir| self.silent.get_mut(dir)) {
             silent.trial = Some(token);
@@ -102,7 +98,7 @@ impl Queue {
     pub fn has_tried(&mut self, token: Token, dir: Option<&str>, has_answered: bool) {
         let Some(dir) = dir.filter(|_| !self.silent.is_empty()) else { return };
         if has_answered {
-            self.places.extend(self.silent.remove(dir).into_iter().flat_map(|silent| silent.aside));
+            self.silent.remove(dir).into_iter().flat_map(|silent| silent.aside).for_each(|place| self.insert(place));
         } else if let Some(silent) = self.silent.get_mut(dir).filter(|silent| silent.trial == Some(token)) {
             silent.trial = None;
             if !silent.is_of_use() {
