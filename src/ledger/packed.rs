@@ -68,6 +68,7 @@ const DIES_WITH_LEASE: u8 = 2;
 const IS_MARKED: u8 = 4;
 const MAY_HAVE_TIES: u8 = 8;
 const MAY_HAVE_PARAMETERS: u8 = 16;
+const MAY_HAVE_SECRETS: u8 = 128;
 
 /// One revision of a job. Clones share it.
 #[derive(Clone, PartialEq)]
@@ -82,6 +83,7 @@ impl PackedJob {
         static TIES: LazyLock<[Finder; 6]> = LazyLock::new(|| {
             ["\"after\":", "\"same_worker\":", "\"needs\":", "\"locks\":", "\"fan_out\":", "\"priority\":"].map(Finder::new)
         });
+        static SECRET: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"secret\""));
         static PARAMETERS: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"parameters\""));
         let mut bytes = Vec::with_capacity(size_of::<Head>() + head.name.len() + text.len());
         bytes.push(0);
@@ -93,6 +95,7 @@ impl PackedJob {
             (IS_STRICT, head.overlap != Overlap::Allow),
             (DIES_WITH_LEASE, head.on_worker_lost == OnWorkerLost::Retry),
             (IS_MARKED, is_marked),
+            (MAY_HAVE_SECRETS, is_marked && has(&SECRET)),
             (MAY_HAVE_TIES, is_marked && TIES.iter().any(has)),
             (MAY_HAVE_PARAMETERS, has(&PARAMETERS)),
         ];
@@ -165,13 +168,19 @@ impl PackedJob {
         self.has(MAY_HAVE_TIES)
     }
 
-    pub(super) fn may_have_parameters(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_have_parameters(&self) -> bool {
         self.has(MAY_HAVE_PARAMETERS)
     }
 
     /// The declared parameters, with their defaults. Few jobs have any, so most are not parsed.
     pub(super) fn parameters(&self) -> BTreeMap<String, Option<String>> {
         if self.may_have_parameters() { self.unpack().spec.parameters } else { BTreeMap::new() }
+    }
+
+    #[doc(hidden)]
+    pub fn may_have_secrets(&self) -> bool {
+        self.has(MAY_HAVE_SECRETS)
     }
 
     pub fn bytes(&self) -> usize {

@@ -2,7 +2,7 @@
 //!
 //! It supports the parts of JSON Schema that our types use, and three additional keywords:
 //! - `x-max-bytes`: the maximum size of a text, or of all names and values of an object.
-//! - `x-secret`: errors never repeat the value.
+//! - `x-secret`: errors never repeat the value. It covers inner values too, unless they set it to false.
 //! - `format`: one of the names in [`FORMATS`].
 
 use schemars::generate::SchemaSettings;
@@ -27,9 +27,7 @@ type Format = (&'static str, &'static str, fn(&str) -> bool);
 const FORMATS: &[Format] = &[
     ("name", "text that is not blank, without control characters", |text| !is_blank(text) && has_no_control(text)),
     ("not-blank", "text that is not blank", |text| !is_blank(text)),
-    ("date", "a date such as 2027-12-25", |text| {
-        text.parse::<jiff::civil::Date>().is_ok_and(|it| it.year() >= 0 && it.to_string() == text)
-    }),
+    ("date", "a date such as 2027-12-25", is_date),
     ("date-time", "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z", |text| text.parse::<UnixMs>().is_ok()),
     ("time-of-day", TimeOfDay::ALLOWED, |text| text.parse::<TimeOfDay>().is_ok()),
     ("absolute-path", "an absolute path", |text| text.starts_with('/')),
@@ -39,14 +37,16 @@ const FORMATS: &[Format] = &[
     ("label-name", "names without `=` and control characters", |text| !text.contains('=') && has_no_control(text)),
     ("label-value", "text without control characters", has_no_control),
     ("env-name", "names without `=` that don't start with CHRONO_FLOW_", |text| !text.contains('=') && !text.starts_with("CHRONO_FLOW_")),
-    ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", |text| {
-        !text.starts_with('.') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-    }),
+    ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", crate::secrets::is_secret_name),
     ("header-name", "names of letters, digits and hyphens", |text| {
         text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
     }),
     ("header-value", "text without line breaks", |text| text.bytes().all(|byte| byte == b'\t' || byte >= b' ' && byte != 0x7f)),
 ];
+
+pub(crate) fn is_date(text: &str) -> bool {
+    text.parse::<jiff::civil::Date>().is_ok_and(|it| it.year() >= 0 && it.to_string() == text)
+}
 
 fn is_blank(text: &str) -> bool {
     text.trim().is_empty()
@@ -179,7 +179,7 @@ pub fn check(schema: &Value, value: &Value, path: &str) -> Result<(), Misfit> {
 }
 
 fn check_within(schema: &Value, value: &Value, path: &str, is_secret: bool) -> Result<(), Misfit> {
-    let is_secret = is_secret || schema["x-secret"] == true;
+    let is_secret = schema["x-secret"].as_bool().unwrap_or(is_secret);
     let refuse = || Misfit::value(path, if is_secret { kind(value).to_owned() } else { shown(value) }, allowed(schema));
     if !has_type(schema, value) || value.is_number() && !is_within(schema, value) {
         return Err(refuse());
@@ -342,9 +342,10 @@ pub fn allowed(schema: &Value) -> String {
     }
 }
 
-/// The value after `NAME=`: a text, or a JSON object if the schema allows one, as in `PASSWORD={"secret": "db"}`.
+/// The value after `NAME=`: a text, or a secret if the schema allows one, as in `PASSWORD={"secret": "db"}`.
 pub fn value_of_pair(schema: &Value, text: &str) -> Value {
-    value_of_text(&schema["additionalProperties"], text)
+    let schema = &schema["additionalProperties"];
+    if takes_secret(schema) { value_of_text(schema, text) } else { text.into() }
 }
 
 /// A typed text, or a JSON object if the schema allows it.

@@ -1,7 +1,7 @@
 //! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
 //!
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
-//! - `occurrences`: the work of a job for one due time, and its result.
+//! - `occurrences`: the work of a job for one due time, and its result. `secrets`: those that the cluster stores.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
@@ -28,6 +28,7 @@ pub mod occurrences;
 pub mod rights;
 pub mod runs;
 pub mod schedule;
+pub mod secrets;
 pub mod settings;
 pub mod tables;
 pub mod testing;
@@ -51,6 +52,7 @@ pub use form::Misfit;
 pub use ids::{ClusterId, Epoch, JobId, NodeId, Revision, RunId, SessionId, WorkerId};
 pub use jobs::cores::Cores;
 pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy};
+pub use jobs::parameters::{ParameterRule, ParameterType};
 pub use jobs::revision::{Job, JobRecord};
 pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost, Overlap, RequestPart, Retry};
 pub use jobs::spec_text::SpecText;
@@ -64,8 +66,12 @@ pub use occurrences::repair::{RepairRequest, Repaired};
 pub use rights::access::{Grant, Rights, Role};
 pub use rights::audit::AuditRecord;
 pub use rights::audit_object::AuditObject;
+pub use rights::grant::{GrantedJob, Reach};
 pub use rights::identity::{AccessRule, Identity};
 pub use rights::invitation::{Invitation, InvitedWorker, NotInvited, WorkerLimits};
+pub use rights::policy::{Accounts, Policy};
+pub use rights::role::{Permit, Permits};
+pub use rights::sponsor::Sponsor;
 pub use rights::token::Token;
 pub use runs::cause::Cause;
 pub use runs::flow::{Flow, JobFlow, JobStep, Part, Step};

@@ -19,6 +19,13 @@ pub const ARGUMENT_BYTES_MAX: usize = 100 * 1024;
 pub const URL_BYTES_MAX: usize = 8 * 1024;
 /// Maximum number of parameters that a job declares.
 pub const PARAMETERS_MAX: usize = 64;
+/// The limits of the rule of a parameter, and of a value that must match its pattern.
+pub const CHOICES_MAX: usize = 500;
+pub const PARAMETER_DESCRIPTION_BYTES_MAX: usize = 1024;
+pub const PATTERN_BYTES_MAX: usize = 1024;
+pub const PATTERN_VALUE_BYTES_MAX: usize = 1024;
+/// Maximum number of patterns in a job. It bounds the time of a check.
+pub const PATTERNS_MAX: usize = 16;
 /// Maximum size of all names and values in a job's environment.
 pub const ENV_BYTES_MAX: usize = 64 * 1024;
 /// Maximum length of a secret's name.
@@ -51,6 +58,9 @@ pub const REQUEST_KEPT_MS: i64 = 10 * 60 * 1000;
 /// Maximum length of a token's name, and maximum number of its grants.
 pub const TOKEN_NAME_CHARS_MAX: usize = 100;
 pub const GRANTS_MAX: usize = 100;
+/// The owners of one top folder can create this many tokens and targets. They don't count for the limits of the cluster.
+pub const TEAM_TOKENS_MAX: usize = 100;
+pub const TEAM_TARGETS_MAX: usize = 20;
 /// Maximum number of notification targets in a cluster and in one rule, and maximum length of a target's name.
 pub const TARGETS_MAX: usize = 100;
 pub const NOTIFY_TARGETS_MAX: usize = 10;

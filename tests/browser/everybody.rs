@@ -48,7 +48,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     let failing = every("shop/database/backup", coloured, json!({"time_zone": zone_of_another_day(), "labels": {"team": "ops"}}));
     every("shop/orders/fetch", "sleep 30", json!({"overlap": "skip"}));
     every("shop/orders/sync", "true", json!({}));
-    api.create(json!({"name": "web/report", "schedule": "30 2 * * MON-FRI", "time_zone": "Europe/Berlin", "command": "make report", "parameters": {"DAY": null}}));
+    api.create(json!({"name": "web/report", "schedule": "30 2 * * MON-FRI", "time_zone": "Europe/Berlin", "command": "make report", "parameters": {"DAY": null, "AREA": {"choices": ["eu", "us"]}}}));
     api.create(json!({"name": "web/paused", "schedule": "@hourly", "command": "true", "is_enabled": false}));
     let window = json!({"from": "2099-03-06T22:00:00Z", "until": "2099-03-09T06:00:00Z", "reason": "New database"});
     let calendar = json!({"closed": {"2099-01-01": "New Year"}, "open": ["2099-02-07"], "windows": [window], "valid_until": "2099-11-30"});
@@ -59,6 +59,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     eventually("one is skipped", || api.runs().into_iter().find(|run| run.state == "skipped"));
     let running = eventually("one runs", || api.runs().into_iter().find(|run| run.state == "running"));
     api.patch(&failing, json!({"command": "echo 'Nothing to do'; exit 2", "schedule": "*/5 * * * *"}));
+    api.call("PUT", "/secrets/etl/db", &[], Some(r#"{"value": "correct-horse"}"#)).expect(201);
     api.call("PUT", "/locks/warehouse", &[], Some("{}")).expect(201);
     let root = api.create_manual("etl/extract", "true");
     api.create(json!({"name": "etl/split", "after": ["etl/extract"], "command": "exit $CHRONO_FLOW_SHARD", "fan_out": {"shards": 2}}));
@@ -68,6 +69,8 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     api.create(json!({"name": format!("etl/{}", "report".repeat(20)), "after": ["etl/load"], "command": "true"}));
     let flow = flows::start(api, &root);
     let fan_out = eventually("it fans out", || api.runs_of(&load).into_iter().find(|run| run.trigger == "after"));
+    api.call("PATCH", "/folders/shop", &[], Some(r#"{"policy": {"runs_max": 20, "jobs_max": 3}}"#)).expect(200);
+    api.call("PATCH", "/folders/shop%2Fnew", &[], Some(r#"{"policy": {"workers": {"team": "shop"}, "priority_max": 0}}"#)).expect(200);
     let night = Night::fails(api);
     vec![
         ("overview", "/ui/".into()),
@@ -86,6 +89,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("new", "/ui/new".into()),
         ("start", "/ui/jobs/4/run".into()),
         ("yaml", "/ui/jobs/4/edit?view=yaml".into()),
+        ("policy", "/ui/policy?folder=shop/new".into()),
         ("folder-notifications", "/ui/folder?folder=billing".into()),
         ("delete", "/ui/jobs/1/delete".into()),
         ("import", "/ui/import".into()),
@@ -100,6 +104,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("edit-step", format!("/ui/jobs/{}/edit", load["id"])),
         ("flow", format!("/ui/runs/{flow}")),
         ("fan-out", format!("/ui/runs/{}", fan_out.id)),
+        ("secrets", "/ui/secrets?saved=etl/db".into()),
         ("locks", "/ui/locks".into()),
         ("lock", "/ui/locks?lock=warehouse".into()),
         ("calendars", "/ui/calendars".into()),

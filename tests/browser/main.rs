@@ -14,6 +14,7 @@ mod occurrences;
 mod output;
 mod proxied;
 mod restored;
+mod runner;
 mod runs;
 mod sign_in;
 mod user;

@@ -22,6 +22,7 @@ fn cases() -> Value {
         ["pipe_hides_failure", {"command": "pg_dump a | gzip"}, {"shell": "/bin/bash -o pipefail"}],
         ["password_in_command", {"command": "PGPASSWORD=a pg_dump"}, {"command": "pg_dump", "env": {"PGPASSWORD": {"secret": "db"}}}],
         ["carriage_return", {"command": "a\r\n"}, {"command": "a\n"}],
+        ["parameter_in_path", {"command": "purge /customers/$C", "parameters": {"C": null}}, {"parameters": {"C": "test"}}],
         ["secret_as_text", {"http": request(json!({"A": "{secret: a}"}))}, {"http": request(json!({"A": {"secret": "a"}}))}],
         ["proxy_unused", {"http": request(json!({})), "env": {"HTTPS_PROXY": "a:1"}}, {"env": {"http_proxy": "a:1"}}],
         ["foreign_schedule", {"command": "x", "schedule": "0 12 * * ? *"}, {"schedule": "0 12 * * *"}],
@@ -50,6 +51,9 @@ fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence()
     let teams = Teams::start();
     let (admin, api) = (teams.admin(), teams.server.api());
     assert_eq!(admin.shell.run_with_input(&["apply", "-f", "-"], OTHERS).err, "");
+    for name in ["a", "db"] {
+        admin.shell.run_with_input(&["secret", "set", name], "horse");
+    }
     for case in cases().as_array().unwrap() {
         let (code, mut job) = (case[0].as_str().unwrap(), case[1].clone());
         job["name"] = json!("a");

@@ -365,6 +365,10 @@ impl Sim {
                 let now = self.now();
                 self.observer.iter_mut().for_each(|observer| observer.started(now, &self.workers[index].name.0, &started));
             }
+            Event::Refused(launch) => {
+                let now = self.now();
+                self.observer.iter_mut().for_each(|observer| observer.refused(now, &self.workers[index].name.0, &launch));
+            }
             Event::NotStarted(run, epoch) => {
                 self.trace("not started", run.0.as_u64_pair().1, epoch);
                 self.witness.not_started(run, epoch);

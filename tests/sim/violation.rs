@@ -138,8 +138,12 @@ pub enum Check {
     DoneOnce,
     /// A command knows its day, and `needs` waits for the work of that time (K5).
     RightDay,
+    /// A worker starts a command only with values that its revision allows, and refuses no others.
+    ValuesObeyRules,
 
     // ---- workers
+    /// A value leaves its seal only for a run whose revision names it, and lies in its folder (L4).
+    OnlyOwnSecrets,
     /// No run starts twice (D1).
     RunStartsOnce,
     /// No two runs start for one fire (A5, B4).
@@ -164,6 +168,12 @@ pub enum Check {
     KeptRunAwaited,
     /// A worker deletes output only if the database has the run (E4, E5, F2).
     ResultKept,
+
+    // ---- teams
+    /// No assignment breaks `workers` or `runs_max` (L1, L2).
+    PolicyHolds,
+    /// No folder misses a fire because another one is more urgent (L3).
+    NobodyStarves,
 
     // ---- the database, at the end
     /// It has exactly the rows that the ledger has made (F1, F2).

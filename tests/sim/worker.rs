@@ -37,6 +37,8 @@ const SPOOLED_BYTES: u64 = 20_000;
 /// Events for the checks.
 pub enum Event {
     Started(Started),
+    /// The rule of a parameter has refused its value.
+    Refused(Arc<Launch>),
     /// The worker says that this run has not started, and never will.
     NotStarted(RunId, Epoch),
     /// The worker has accepted an order or a grant of this ledger and term.
@@ -175,6 +177,7 @@ impl Worker {
             self.name
         );
         let caller = Caller {
+            accounts: None,
             worker: self.name.clone(),
             data_dir: self.data_dir,
             address: self.index.to_string(),
@@ -396,6 +399,7 @@ impl Worker {
         self.events.push(Event::Obeyed((order.ledger, order.term)));
         match call {
             Call::Stage(stages) => {
+                stages.iter().for_each(crate::secrets::check_stage);
                 let acks = agent.runs.stage(now, stages);
                 // A declined run leaves no tombstone. Until the ledger knows it, the run may be staged again and accepted.
                 let refused = acks.iter().filter(|ack| ack.result == wire::StageResult::Revoked);
@@ -456,6 +460,7 @@ impl Worker {
     }
 
     fn perform(&mut self, now_ms: u64, action: Action) {
+        let now = self.now(now_ms);
         let boot_ms = self.boot_us(now_ms) / 1_000;
         let Some(agent) = &mut self.agent else { return };
         match action {
@@ -464,6 +469,10 @@ impl Worker {
             Action::AskForGrant => agent.tasks.context.grant_wish.wish(),
             Action::ReportStuck { .. } => unreachable!("every process can be killed here"),
             Action::ReportHang { .. } | Action::GiveUp { .. } => unreachable!("no start hangs here"),
+            Action::Spawn { token, launch, .. } if let Err(refusal) = launch.spec.declared().check(&Values::new()) => {
+                agent.runs.spawn_failed(now, token, SpawnFailure::Failed(refusal.to_string()));
+                self.events.push(Event::Refused(launch));
+            }
             Action::Spawn { token, launch, not_after_us, .. } => {
                 let epoch = agent.runs.records_of(launch.run).iter().find_map(|record| match record {
                     Record::Accepted { epoch, .. } => Some(*epoch),

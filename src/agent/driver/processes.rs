@@ -12,10 +12,14 @@ use crate::output::mask::{self, Mask};
 use crate::runs::{Hang, Launch, Now, SpawnFailure, Token};
 use chrono_flow_model::JobSpec;
 use chrono_flow_model::failpoint;
+use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_platform::os::secrets;
 
 use super::live::LiveRun;
 use super::{Driver, boot_ms, timer};
+
+/// The process, and the places in which its secrets were found.
+pub(super) type SpawnResult = Result<(guardian::Spawned, Vec<SecretSource>), guardian::SpawnError>;
 
 impl Driver {
     /// Asks the guardian to start a process with two new pipes as its output.
@@ -46,17 +50,20 @@ impl Driver {
         let secrets = mask::Secrets::default();
         let is_request = launch.spec.http.is_some();
         let mask = (is_request || env.iter().any(|(_, value)| value.is_secret())).then(|| Mask::new(secrets.clone()));
-        let filling = secrets::fill_in(self.parts.secrets_dir.clone(), launch.spec.name.to_string(), env);
+        let filling = secrets::fill_in_with(self.parts.secrets_dir.clone(), launch.secrets.clone(), launch.spec.name.to_string(), env);
         let guardian = self.parts.guardian.clone();
         self.spawns.push(Box::pin(async move {
+            if let Err(text) = check_parameters(&order.spec).await {
+                return (token, Err(guardian::SpawnError::Io { errno: libc::EINVAL, text }));
+            }
             match filling.await {
-                Ok(mut filled) => {
+                Ok((mut filled, sources)) => {
                     filled.secrets.extend(order.spec.http.iter().flat_map(|request| http_request::credentials(request, &filled.env)));
                     // The mask must know the secrets before the command can print them.
                     let secrets = secrets.get_or_init(|| mask::in_order(&filled.secrets));
                     let keep = pipes.map(|pipes| guardian::Keep { run, secrets: secrets.clone(), pipes });
                     order.env = filled.env;
-                    (token, guardian.spawn_with(order, keep, !is_request).await)
+                    (token, guardian.spawn_with(order, keep, !is_request).await.map(|spawned| (spawned, sources)))
                 }
                 Err(text) => (token, Err(guardian::SpawnError::Io { errno: libc::ENOENT, text })),
             }
@@ -98,15 +105,16 @@ impl Driver {
         }
     }
 
-    pub(super) fn spawned(&mut self, token: Token, result: Result<guardian::Spawned, guardian::SpawnError>) -> Result<bool> {
+    pub(super) fn spawned(&mut self, token: Token, result: SpawnResult) -> Result<bool> {
         use guardian::SpawnError;
         let now = timer::now();
         match result {
-            Ok(spawned) => {
+            Ok((spawned, sources)) => {
                 failpoint!("worker-after-spawn");
                 if let Some(live) = self.live.get_mut(&token) {
                     live.say_started(now.boot_us);
                 }
+                self.parts.runs.found_secrets(token, sources);
                 self.parts.runs.spawned(now, token, spawned.pid, spawned.start_time_ticks, spawned.at.wall);
             }
             Err(error @ (SpawnError::TooLate | SpawnError::PermitOver | SpawnError::Revoked | SpawnError::GivenUp)) => {
@@ -173,4 +181,14 @@ impl Driver {
         }
         trouble
     }
+}
+
+/// The leader has sent the values of the run as the defaults. A slow pattern must hold up only its own run.
+async fn check_parameters(spec: &Arc<JobSpec>) -> Result<(), String> {
+    if !spec.declared().have_rules() {
+        return Ok(());
+    }
+    let spec = spec.clone();
+    let check = move || spec.declared().check(&Default::default()).map_err(|refusal| refusal.to_string());
+    tokio::task::spawn_blocking(check).await.unwrap_or_else(|error| Err(error.to_string()))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Usage, Values};
 
@@ -37,7 +38,11 @@ impl Runs {
 
     fn start_due(&mut self, now: Now) {
         while self.may_start() && now.boot_us < self.permit_end_us {
-            let Some(place) = self.queue.first_due(now.boot_us) else { return };
+            let holders = self.tokens.values().filter_map(|run| match &self.held.get(run)?.phase {
+                Phase::Live(live) => Some(live.waited.place().team),
+                _ => None,
+            });
+            let Some(place) = self.queue.next(now.boot_us, holders) else { return };
             let run = place.run;
             let Some(Held { phase: Phase::Waiting(waiting), .. }) = self.held.get(&run) else { return };
             if self.queue.stands_aside(place, waiting.working_dir()) {
@@ -46,7 +51,7 @@ impl Runs {
             let Some((epoch, waited)) = self.drop_waiting(run) else { return };
             let token = self.next_token;
             self.next_token += 1;
-            self.queue.starts(place, token, waited.working_dir());
+            self.queue.starts(place, now.boot_us, token, waited.working_dir());
             self.slots_taken += 1;
             self.journal(Record::Starting { run });
             self.actions.push(Action::Spawn {
@@ -197,6 +202,17 @@ impl Runs {
         self.end_if_over(token);
     }
 
+    /// Notes where the secrets of the run were found. Call it before [`Runs::spawned`], which may end the run.
+    pub fn found_secrets(&mut self, token: Token, sources: Vec<SecretSource>) {
+        if !sources.is_empty()
+            && let Some((run, _, live)) = self.live(token)
+        {
+            let record = super::secrets_record(run, &sources);
+            live.secrets = sources;
+            self.actions.extend(record.map(Action::Journal));
+        }
+    }
+
     /// Notes the usage of the run. Call it before [`Runs::group_gone`], which may end the run.
     pub fn used(&mut self, token: Token, usage: Option<Usage>) {
         if let Some((_, _, live)) = self.live(token) {
@@ -264,6 +280,7 @@ impl Runs {
             None => (None, None),
         };
         let (ending, exceeded, usage) = (live.ending, live.exceeded.map(str::to_owned), live.usage);
+        let secrets = std::mem::take(&mut live.secrets);
         let is_among = |codes: &[u8]| codes.iter().any(|code| Some(i32::from(*code)) == exit_code);
         let (state, reason) = match ending {
             Some(ending) => ending.state_and_reason(),
@@ -298,6 +315,7 @@ impl Runs {
             output: captured.inline,
             spooled_bytes: captured.spooled_bytes,
             usage,
+            secrets,
             values,
             is_blocking: launch.spec.overlap != chrono_flow_model::Overlap::Allow,
             is_awaited: self.is_awaited(&launch),
@@ -429,6 +447,7 @@ impl Live {
             remains: Remains::default(),
             group_gone: false,
             usage: None,
+            secrets: Vec::new(),
             captured: None,
         }
     }

@@ -86,7 +86,10 @@ impl Change {
     }
 
     fn what_happens(&self) -> &'static str {
+        let is_rule = |value: &Value| self.path.starts_with("parameters.") && value.is_object();
         match (self.before.is_null(), self.after.is_null()) {
+            _ if is_rule(&self.before) => "its rule is removed",
+            _ if is_rule(&self.after) => "a new rule",
             (true, _) => "a new value (not shown)",
             (_, true) => "removed",
             _ if self.before == HIDDEN => "sent again (the stored value can't be compared)",
@@ -114,11 +117,21 @@ fn changed_lines(before: &str, after: &str) -> Vec<String> {
 pub fn differences(before: &Value, after: &Value, schema: &Value) -> Vec<Change> {
     let mut changes = Vec::new();
     compare("", before, after, schema, false, &mut changes);
+    changes.extend(new_order(&before["parameters"], &after["parameters"]));
     changes
 }
 
+/// Objects are equal in any order, but the form of a job shows that of its parameters.
+fn new_order(before: &Value, after: &Value) -> Option<Change> {
+    let shared = |own: &Value, other: &Value| -> Option<Value> {
+        Some(own.as_object()?.keys().filter(|name| other.get(name).is_some()).cloned().collect())
+    };
+    Some(Change { before: shared(before, after)?, after: shared(after, before)?, path: "parameters (order)".into(), is_secret: false })
+        .filter(|it| it.before != it.after)
+}
+
 fn compare(path: &str, before: &Value, after: &Value, schema: &Value, is_secret: bool, changes: &mut Vec<Change>) {
-    let is_secret = is_secret || schema["x-secret"] == true;
+    let is_secret = schema["x-secret"].as_bool().unwrap_or(is_secret);
     if before == after {
         return;
     }
@@ -131,7 +144,8 @@ fn compare(path: &str, before: &Value, after: &Value, schema: &Value, is_secret:
     let names = one.keys().chain(other.keys().filter(|name| !one.contains_key(*name)));
     for name in names {
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-        compare(&path, &before[name], &after[name], &schema["properties"][name], is_secret, changes);
+        let schema = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
+        compare(&path, &before[name], &after[name], schema, is_secret, changes);
     }
 }
 

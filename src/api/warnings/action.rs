@@ -101,7 +101,7 @@ fn language(path: &str) -> &str {
     base_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')
 }
 
-fn is_for_shell(command: &str, shell: Option<&str>) -> bool {
+pub fn is_for_shell(command: &str, shell: Option<&str>) -> bool {
     let named = shell.map(str::to_owned).or_else(|| shell_of_shebang(command));
     named.is_none_or(|named| interpreter(&named).first().is_some_and(|name| SHELLS.contains(&language(name))))
 }

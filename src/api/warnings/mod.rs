@@ -2,14 +2,19 @@
 //!
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
-//! - `deadline`: those in `notify.finish_by`.
+//! - `policies`: those in and under the policy of a folder.
+//! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
+//! - `parameters`: one that may be missing in a path.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
 
 mod action;
 mod deadline;
+mod parameters;
 mod passwords;
+pub mod policies;
 mod script;
+pub mod secrets;
 pub mod settings;
 mod ties;
 pub mod times;
@@ -27,6 +32,8 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     let agenda = has_days.then(|| around.agenda(job)).flatten();
     let mut all = action::warnings(spec);
     all.extend(action::idle_hides_failure(spec));
+    all.extend(parameters::in_path(spec));
+    all.extend(secrets::unknown(spec, around));
     all.extend(times::of_schedule(job, agenda.as_ref(), now));
     all.extend(times::catch_up_defeated(job, now));
     all.extend(ties::old_successes(spec, around, now));

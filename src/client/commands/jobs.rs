@@ -238,6 +238,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         () if fields!(JobSpec, labels, env, worker_selector).contains(&name) => text(value).replace(", ", "\n"),
         () if name == AFTER => lines(value, |value| edge_in_words(edge(value))),
         () if name == NEEDS => lines(value, need),
+        () if name == field!(JobSpec, parameters) => parameter_lines(value).unwrap_or_else(|| text(value)),
         () if name == LOCKS || name == DELETED_LINKS => lines(value, text),
         () if fields!(JobSpec, notify, http, fan_out).contains(&name) => text(&only_set(value)),
         () => text(value),
@@ -262,6 +263,19 @@ fn deadline(api: &Api, found: &Found) -> Option<String> {
     let deadline: Value = api.get(format!("{}/deadline", found.path())).ok()?.read().ok()?;
     let [state, words, usual_end] = fields!(Deadline, state, text, usual_end).map(|name| deadline[name].as_str());
     Some(format!("{}: {}{}", state?, words?, or_empty(usual_end.map(|end| format!("\nIt is usually done at {end}.")))))
+}
+
+/// A line for each parameter, if one has a rule.
+fn parameter_lines(parameters: &Value) -> Option<String> {
+    let spec = JobSpec::deserialize(json!({field!(JobSpec, parameters): parameters})).ok().filter(|spec| spec.declared().have_rules())?;
+    let lines = spec.declared().iter().map(|parameter| {
+        let without = if parameter.needs_value() { "required" } else { "optional" };
+        let default = parameter.default.map_or(without.to_owned(), |default| format!("default `{default}`"));
+        let allowed = parameter.rule.map_or("any text".to_owned(), |rule| rule.allowed());
+        let help = or_empty(parameter.rule.and_then(|rule| rule.description.as_ref()).map(|help| format!(". {}", help.trim_end())));
+        format!("{} ({default}): {allowed}{help}", parameter.name)
+    });
+    Some(Vec::from_iter(lines).join("\n"))
 }
 
 /// An object without the fields that are null.

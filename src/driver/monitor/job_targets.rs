@@ -12,7 +12,7 @@ use crate::notify::{self, Letter, Setback};
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::Requester;
 use chrono_flow_ledger::{Command, Ledger, Reply, Request};
-use chrono_flow_model::{AuditObject, Cause, JobId, OccurrenceResult, Overlap, RunId, Target, Verdict};
+use chrono_flow_model::{AuditObject, Cause, JobId, OccurrenceResult, Overlap, RunId, Target, Values, Verdict};
 
 /// After this wait for a busy job or for the start of a run, the target counts as failing. The message stays.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -38,6 +38,8 @@ impl EngineState {
         }
 
         let (job, _turn) = self.await_free_job(name).await?;
+        let checked = self.check_values(job, &Values::new(), false);
+        checked.map_err(|error| Setback::away(format!("a target gives no values to the job `{name}`, but {error}")))?;
         let (request, run) = ids(letter, tries);
         let mut commands = vec![Command::Trigger { at: self.clock.wall(), request, job, run, session: None }];
         commands.extend(self.audited(requester, "run_job", AuditObject::Run { job, label: &format!("{name}, for {cause}"), run }));

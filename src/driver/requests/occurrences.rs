@@ -226,6 +226,12 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
             REPEAT_ALL,
         )
         .about(vec![step]),
+        Objection::ValueForeign(step, name) => FlowError::new(
+            "value_refused",
+            format!("steps of another folder could write `{name}`, which this step did not get before it left them"),
+            REPEAT_ALL,
+        )
+        .about(vec![step]),
         Objection::MessageGone(target) => FlowError::new(
             "values_gone",
             format!("the target `{target}` starts this job, and the variables of its message are not kept"),
@@ -235,6 +241,17 @@ fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
             let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
             FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])
         }
+        Objection::ValueRefused(step, refusal) => {
+            FlowError::new("invalid_value", format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
+                .at(format!("values.{}", refusal.name))
+                .about(vec![step])
+        }
+        Objection::ValueOutdated(step, refusal) => FlowError::new(
+            "value_refused",
+            format!("{refusal}. That is today's rule of the job"),
+            "Change the rule, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE",
+        )
+        .about(vec![step]),
         Objection::ValueUnused(name) => FlowError::new(
             "invalid_value",
             format!("no later step that is still to run has the parameter `{name}`"),

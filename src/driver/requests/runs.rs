@@ -90,6 +90,13 @@ impl EngineHandle {
         let request = self.inner.request(&requester);
         let run = RunId::at(at, request.id.as_u128());
         let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
+        if self.inner.check_values(job, &parameters, is_flow).is_err() {
+            // This ledger may lack a new rule, or the first try of this request.
+            self.inner.catch_up().await;
+            if !self.inner.shared.current().has_made(&request) {
+                self.inner.check_values(job, &parameters, is_flow)?;
+            }
+        }
         let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
         let later = if is_flow { ", with its later steps" } else { "" };
         commands.extend(self.inner.audited(&requester, "run_job", AuditObject::Run { job, label: &(name + later), run }));

@@ -4,12 +4,14 @@
 //! - `machine`: the ledger behind consensus. `queue`: commands on their way to it. `members`, `peers`: the other controllers.
 //! - `quorum` confirms the leader for many heartbeats at once. `pace` lets the background tasks sleep.
 //! - `outputs`: output that the database does not have yet. `job_health`, `traces`: measurements of ended runs.
+//! - `parameters` checks the values of a manual run.
 
 pub(super) mod job_health;
 pub(super) mod machine;
 pub(super) mod members;
 pub(super) mod outputs;
 pub(super) mod pace;
+mod parameters;
 pub(super) mod peers;
 pub(super) mod queue;
 pub(super) mod quorum;

@@ -108,6 +108,9 @@ pub fn parse_patch(mut patch: Map<String, Value>, current: &Job, reading: Readin
     let present = Reading { time_zone: &current.spec.time_zone, ..reading }.present();
     fields::normalize(JobSpec::schema(), &mut patch, &present)?;
     rules::make_way(&current.spec, &mut object, &patch);
+    if let (Some(Value::Object(stored)), Some(Value::Object(patch))) = (object.get_mut("parameters"), patch.get_mut("parameters")) {
+        current.spec.declared().prepare_patch(stored, patch);
+    }
     // If the new expression has its own time zone, that replaces the old one, unless the patch has a time zone.
     if patch.get("schedule").and_then(Value::as_str).is_some_and(schedule::names_zone) {
         object.shift_remove("time_zone");

@@ -43,8 +43,8 @@ fn explain_history(facts: &Facts) -> Explanation {
         backfill: None,
         occurrence: None,
     };
-    // Manual runs and members of flows use the newest revision, even before that is in force for the schedule.
-    let manual = facts.run().filter(|run| run.trigger == Trigger::Manual || run.flow.is_some());
+    // Manual runs, retries and members of flows use the newest revision, even before that is in force for the schedule.
+    let manual = facts.run().filter(|run| matches!(run.trigger, Trigger::Manual | Trigger::Retry) || run.flow.is_some());
     let used = manual.and_then(|run| facts.records.iter().find(|record| record.revision == run.job_revision));
     let Some(record) = used.or_else(|| facts.as_step()).or_else(|| facts.in_force(facts.at)) else {
         let first = facts.records.last().map_or(facts.at, |record| record.effective_from);

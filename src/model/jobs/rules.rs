@@ -4,6 +4,8 @@ use serde_json::{Map, Value};
 
 use crate::{Action, EnvValue, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
 
+use super::parameters::{self, Parameters};
+
 /// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
 const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at", "after"]];
 /// How early a job with `at` must be created, so that it reaches its worker in time.
@@ -12,6 +14,7 @@ const AT_AHEAD_MS: i64 = 5_000;
 /// Checks a job whose single fields are valid. `given` is the text of its author, and `old` is the job that it replaces.
 pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
     broken(spec, given, old, now).next().map_or(Ok(()), Err)?;
+    parameters::settle(&mut spec.parameters, &mut spec.parameter_rules);
     spec.retry = settled(spec.retry, given.get("retry"))?;
     Ok(())
 }
@@ -20,7 +23,7 @@ pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpe
 pub fn broken(spec: &JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> impl Iterator<Item = Misfit> + use<> {
     let retry = settled(spec.retry, given.get("retry")).map(drop);
     let ties = [check_step(spec), check_names(spec), check_fan_out(spec), check_place(spec), check_idle(spec), check_days(spec)];
-    [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry]
+    [check_action(spec), check_parameters(spec, old), check_parameter_rules(spec), check_span(spec), check_at(spec, old, now), retry]
         .into_iter()
         .chain(ties)
         .filter_map(Result::err)
@@ -60,6 +63,25 @@ fn check_parameters(spec: &JobSpec, old: Option<&JobSpec>) -> Result<(), Misfit>
         }
         None => Ok(()),
     }
+}
+
+fn check_parameter_rules(spec: &JobSpec) -> Result<(), Misfit> {
+    let mut defaults = spec.parameters.clone();
+    let mut rules = spec.parameter_rules.clone();
+    parameters::settle(&mut defaults, &mut rules);
+    Parameters { defaults: &defaults, rules: &rules }.check_rules()?;
+    for parameter in spec.declared().iter().filter(|parameter| parameter.rule.is_some()) {
+        let path = format!("parameters.{}", parameter.name);
+        // A run without a value would get the variable, which no rule checks.
+        if spec.env.contains_key(parameter.name) {
+            return Err(Misfit::value(path, "a rule for a name that is in `env` too", "one of them. Make the variable its `default`"));
+        }
+        if parameter.needs_value() && (spec.schedule.is_some() || spec.at.is_some()) {
+            let allowed = "a `default`, or a job without `schedule` and `at`, because nobody gives a value to a scheduled run";
+            return Err(Misfit::value(path, "a required parameter without a default", allowed));
+        }
+    }
+    Ok(())
 }
 
 fn check_span(spec: &JobSpec) -> Result<(), Misfit> {

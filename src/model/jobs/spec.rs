@@ -1,7 +1,7 @@
 //! The definition of a job. [`JobSpec`] has all its fields, with their defaults, limits and descriptions.
 //!
 //! The API, the flags of the client, docs/api.md and `/openapi.json` are generated from its JSON schema (`model::form`). To add a field,
-//! add it here. `rules` has the rules for fields that depend on each other.
+//! add it here, and to `spec_json`. `rules` has the rules for fields that depend on each other.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::{Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
 
+use super::parameters::{ParameterRules, Parameters};
 use super::request::HIDDEN;
 pub use super::request::{HttpRequest, Method, RequestPart, url_without_secrets};
 
@@ -93,9 +94,8 @@ impl Retry {
 /// Everything about a job that its users decide.
 ///
 /// A stored job leaves out what is as in `default()` (`SpecText`), so these values never change.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-#[schemars(extend("required" = ["name"]), example = example())]
+#[derive(Clone, PartialEq, Eq, Debug, JsonSchema)]
+#[schemars(default, extend("required" = ["name"]), example = example())]
 pub struct JobSpec {
     /// The unique name of the job. It is a path: `billing/invoices` is in the folder `billing`. A name with an empty part,
     /// such as `/usr/bin/backup`, is in no folder.
@@ -137,9 +137,13 @@ pub struct JobSpec {
     /// The standard input of the command.
     #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
     pub stdin: Option<Box<str>>,
-    /// Environment variables that a manual run or an earlier step may set, with their defaults. null: not set.
-    #[schemars(schema_with = "parameters")]
+    /// Environment variables that a manual run or an earlier step may set. Each has a default, null for none, or a rule such as
+    /// `{"type": "date", "required": true}`.
+    #[schemars(schema_with = "super::parameters::written::schema")]
     pub parameters: BTreeMap<String, Option<String>>,
+    /// The order and the rules of all `parameters`. Empty if none has a rule. In JSON, they are part of that field.
+    #[schemars(skip)]
+    pub parameter_rules: ParameterRules,
     /// Whether the schedule starts runs. false: the job is paused.
     pub is_enabled: bool,
     /// A description for people.
@@ -148,7 +152,7 @@ pub struct JobSpec {
     /// Labels with which you can find the job: names and values.
     #[schemars(schema_with = "labels")]
     pub labels: BTreeMap<String, String>,
-    /// Environment variables of the command. The value `{"secret": "db"}` reads the file `db` in the `--secrets-dir` of the worker.
+    /// Environment variables of the command. The value `{"secret": "db"}` stands for the secret `db`: a stored one, or a worker's file.
     #[schemars(schema_with = "env_of_job")]
     pub env: BTreeMap<String, EnvValue>,
     /// The user that runs the command. The worker must allow it for the folder of the job (`--run-as`). null: the first allowed user.
@@ -255,6 +259,7 @@ impl Default for JobSpec {
             http: None,
             stdin: None,
             parameters: BTreeMap::new(),
+            parameter_rules: Vec::new(),
             is_enabled: true,
             description: None,
             labels: BTreeMap::new(),
@@ -312,7 +317,7 @@ impl JobSpec {
     pub fn without_content(self) -> JobSpec {
         let JobSpec { shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, .. } = JobSpec::default();
         let command = Some(HIDDEN.into());
-        let untied = JobSpec { after: Vec::new(), needs: Vec::new(), locks: Vec::new(), ..self };
+        let untied = JobSpec { after: Vec::new(), needs: Vec::new(), locks: Vec::new(), parameter_rules: Vec::new(), ..self };
         JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, ..untied }
     }
 }
@@ -355,17 +360,6 @@ fn env_of_job(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = env(generator);
     schema.insert("additionalProperties".into(), EnvValue::schema().into());
     schema
-}
-
-fn parameters(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "object",
-        "maxProperties": limits::PARAMETERS_MAX,
-        "x-max-bytes": limits::ENV_BYTES_MAX,
-        "x-secret": true,
-        "propertyNames": {"type": "string", "format": "env-name", "minLength": 1},
-        "additionalProperties": {"type": ["string", "null"]},
-    })
 }
 
 /// Fields that the server sets, in addition to those of [`JobSpec`].
@@ -416,6 +410,12 @@ impl JobSpec {
             JobSpec { command: Some(command), .. } => Some(Action::Command(command)),
             _ => None,
         }
+    }
+
+    /// The parameters with their defaults and rules.
+    #[doc(hidden)]
+    pub fn declared(&self) -> Parameters<'_> {
+        Parameters { defaults: &self.parameters, rules: &self.parameter_rules }
     }
 
     /// The name of the action in the API.

@@ -18,7 +18,7 @@ use crate::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABL
 use crate::level::OCCURRENCES;
 use crate::{EnvValue, JobId, JobSpec, Need, Overlap};
 
-use super::sparse;
+use super::{parameters, sparse};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpecText(Arc<str>);
@@ -51,13 +51,14 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     let of_env = if spec.env.values().any(EnvValue::is_secret) { 3 } else { 1 };
     let of_http = if spec.http.as_ref().is_some_and(|request| !request.secrets.is_empty()) { 4 } else { 1 };
     let of_edges = if spec.is_final_step() { OCCURRENCES } else { 1 };
+    let of_parameters = if spec.declared().have_rules() { crate::level::TEAMS } else { 1 };
     let of_schedule = if spec.schedule.as_deref().is_some_and(has_separators) { 6 } else { 1 };
     let of_occurrences =
         if spec.needs.iter().any(Need::is_by_due_time) || spec.notify.field_of_level_7().is_some() { OCCURRENCES } else { 1 };
     fields
         .keys()
         .map(|name| level_of_field(name))
-        .chain([of_overlap, of_env, of_http, of_edges, of_schedule, of_occurrences])
+        .chain([of_overlap, of_env, of_http, of_edges, of_parameters, of_schedule, of_occurrences])
         .max()
         .unwrap_or(1)
 }
@@ -161,8 +162,8 @@ impl SpecText {
         if level >= MARKED_FROM {
             fields.insert(MARK.into(), format!("{MARK_OF_LEVEL}{level}").into());
         }
-        let mut fields = Value::Object(fields);
-        fields.sort_all_objects();
+        fields.sort_keys();
+        fields.iter_mut().filter(|(name, _)| *name != "parameters").for_each(|(_, value)| value.sort_all_objects());
         let text = SpecText(serde_json::to_string(&fields)?.into());
         if text.read()? == *spec { Ok(text) } else { Err(serde::ser::Error::custom("the specification would not read back as it is")) }
     }
@@ -191,11 +192,25 @@ impl SpecText {
         SpecText(Value::Object(fields).to_string().into())
     }
 
+    #[doc(hidden)]
+    pub fn with_priority_up_to(self, max: i32) -> SpecText {
+        let higher = self.0.contains("\"priority\"").then(|| self.read().ok()).flatten().filter(|spec| spec.priority > max);
+        higher.and_then(|spec| self.replacing(&JobSpec { priority: max, ..spec }).ok()).unwrap_or(self)
+    }
+
     /// The job with these values for its parameters. If the text can't be read, it does not change, and the worker reports the error.
     pub fn with_parameters(&self, parameters: &BTreeMap<String, String>) -> SpecText {
         let Ok(mut spec) = self.read() else { return self.clone() };
-        spec.parameters.extend(parameters.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+        parameters.iter().for_each(|(name, value)| parameters::fill(&mut spec.parameters, &mut spec.parameter_rules, name, value));
         self.replacing(&spec).unwrap_or_else(|_| self.clone())
+    }
+
+    /// The text with a key that is no field of a job, for workers of this level.
+    pub(crate) fn with_extra(&self, key: &str, value: Value, level: u32) -> SpecText {
+        let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(&self.0) else { return self.clone() };
+        fields.insert(MARK.into(), format!("{MARK_OF_LEVEL}{}", level.max(self.level())).into());
+        fields.insert(key.into(), value);
+        SpecText(Value::Object(fields).to_string().into())
     }
 
     /// Accepts any text from a database or another node. `read` checks whether it is a specification.

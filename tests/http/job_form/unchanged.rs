@@ -41,11 +41,17 @@ fn attempt(random: &mut Random, name: &str, schema: &Value) -> Value {
         // The simulated engine has no calendars.
         ("calendar", _) => Value::Null,
         ("time_zone", _) => random.pick(&["UTC", "Europe/Berlin", "Europe/Berlin", "Asia/Kathmandu"]).into(),
+        // Few random texts are names of headers.
+        ("headers", _) if random.chance(50) => json!({"X-A": value(random, "", &schema["additionalProperties"])}),
         ("to", _) => (0..random.below(4)).map(|_| random.pick(&["ops", "pager"])).collect(),
         (_, Some("date-time")) => random.pick(TIMES).into(),
         _ if !choices.is_empty() => random.pick(&choices).0.into(),
         _ if schema["properties"]["job"].is_object() && takes("string") => {
             json!({"job": text(random), "on": random.pick(&["success", "failure", "done"])})
+        }
+        _ if schema["properties"]["pattern"].is_object() && random.chance(50) => {
+            let default = format!("a{}", text(random));
+            json!({"required": random.chance(50), "default": default, "pattern": "(?s)a.*", "description": text(random)})
         }
         _ if takes("string") && takes("object") && random.chance(30) => json!({"secret": "db"}),
         (_, Some("http-url")) => "https://u:p@a.example/?b=c&d".into(),

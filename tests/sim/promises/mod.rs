@@ -2,11 +2,15 @@
 //!
 //! - `jobs` writes random jobs, and `users` makes random calls. `coverage` counts which of them have met.
 //! - `observer` notes what users can know. `ending` lets all work end, and looks at the results.
+//! - `parameters` has rules, values, and its own check of them.
+//! - `policies` limits the folder, and checks each assignment.
 
 mod coverage;
 mod ending;
 mod jobs;
 mod observer;
+mod parameters;
+mod policies;
 mod users;
 
 use std::panic::catch_unwind;
@@ -115,6 +119,12 @@ fn the_four_promises_hold_where_all_features_meet() {
 #[test]
 fn the_four_promises_hold_with_permanent_and_temporary_workers() {
     assert_eq!(Vec::from_iter((STAYS_FROM..STAYS_FROM + 20).filter(|seed| catch_unwind(|| live(*seed)).is_err())), [0; 0]);
+}
+
+#[test]
+fn the_four_promises_hold_under_policies() {
+    let seeds = policies::FROM_SEED..policies::FROM_SEED + 16;
+    assert_eq!(Vec::from_iter(seeds.filter(|seed| catch_unwind(|| live(*seed)).is_err())), [0; 0]);
 }
 
 #[test]

@@ -16,8 +16,10 @@ use uuid::Uuid;
 use crate::clocks::DAY;
 use crate::guardian::Started;
 use crate::sim::Sim;
+use crate::violation::Check;
 
 use super::jobs::CHECK;
+use super::parameters;
 
 const SENDS_EVERY_MS: u64 = 2_000;
 
@@ -32,8 +34,11 @@ pub struct Observer {
     /// With their places in the story.
     alive: Vec<(usize, Arc<Launch>, Arc<OnceLock<Exit>>)>,
     revisions: BTreeMap<JobId, Revision>,
+    /// A lost ledger can use a revision twice.
+    parameters: BTreeMap<(JobId, Revision), Vec<Value>>,
     heard: BTreeSet<(Uuid, usize)>,
     applied: u64,
+    ledger: Ledger,
     sends_at_ms: u64,
 }
 
@@ -47,10 +52,33 @@ pub struct Request {
 
 impl Observer {
     pub fn started(&mut self, now: UnixMs, worker: &str, Started { launch, exit, .. }: &Started) {
+        if !self.verdicts(launch).is_none_or(|all| all.contains(&true)) {
+            Check::ValuesObeyRules.fail(format_args!("run {} has started with {:?}", launch.run, launch.spec.parameters));
+        }
+        self.alive.push((self.runs.len(), launch.clone(), exit.clone()));
+        self.note_try(now, worker, launch);
+    }
+
+    /// For users, this is a try that has failed at once.
+    pub fn refused(&mut self, now: UnixMs, worker: &str, launch: &Launch) {
+        if !self.verdicts(launch).is_none_or(|all| all.contains(&false)) {
+            Check::ValuesObeyRules.fail(format_args!("run {} was refused with {:?}", launch.run, launch.spec.parameters));
+        }
+        self.note_try(now, worker, launch);
+        let command = self.story.commands.last_mut().unwrap();
+        command.ended = now.0;
+        command.end = End::Failed;
+    }
+
+    /// Whether the revision of a run allows its values. None if it has not been seen.
+    fn verdicts(&self, launch: &Launch) -> Option<Vec<bool>> {
+        Some(self.parameters.get(&(launch.origin.job, launch.origin.revision))?.iter().map(|it| parameters::allow(it, launch)).collect())
+    }
+
+    fn note_try(&mut self, now: UnixMs, worker: &str, launch: &Launch) {
         let variable = |name: &str| launch.spec.parameters.get(&format!("CHRONO_FLOW_{name}")).cloned().flatten();
         let number = |name| variable(name).map(|text| text.parse().unwrap());
         let due = launch.origin.scheduled_at;
-        self.alive.push((self.runs.len(), launch.clone(), exit.clone()));
         self.runs.push(launch.run);
         self.story.commands.push(Command {
             job: launch.origin.job.0,
@@ -86,7 +114,9 @@ impl Observer {
         for job in ledger.jobs_after(JobId(0)) {
             let head = job.head();
             if self.revisions.insert(head.id, head.revision) != Some(head.revision) {
-                note(head.id, json!(job.unpack().spec));
+                let spec = json!(job.unpack().spec);
+                self.parameters.entry((head.id, head.revision)).or_default().push(spec["parameters"].clone());
+                note(head.id, spec);
             }
         }
         self.revisions.extract_if(.., |job, _| !ledger.has_job(*job)).for_each(|(job, _)| note(job, Value::Null));
@@ -133,6 +163,7 @@ impl Sim {
             let ended = self.witness.history.rows.values().filter(|(index, _)| *index > observer.applied);
             observer.story.ends.extend(ended.map(|(_, run)| ((run.job_id.0, run.scheduled_at.0), now.0)));
             observer.applied = ledger.applied();
+            super::policies::check_assignments(&std::mem::replace(&mut observer.ledger, ledger.clone()), ledger);
             observer.watch_jobs(now, ledger);
             observer.watch_messages(now, ledger);
         }

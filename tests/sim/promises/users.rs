@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
+use crate::secrets;
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_engine::api::*;
 use chrono_flow_model::worker::{LabelChange, Stay};
@@ -17,6 +18,8 @@ use crate::users::{FOLDER, QUICK};
 
 use super::jobs::{self, CALENDAR, CHECK, LOCK, TARGETS};
 use super::observer::Request;
+use super::parameters;
+use super::policies;
 
 const JOBS_MIN: usize = 9;
 /// The name of a lock, a calendar and a target that no job uses.
@@ -41,6 +44,9 @@ impl Sim {
     /// Takes back the calls that can hold up work for ever.
     pub(super) fn open_gates(&mut self, controller: NodeId) {
         self.drain(controller, false);
+        if self.seed >= policies::FROM_SEED {
+            self.ask(controller, async |engine, _| _ = engine.set_policy(folder_path(), Policy::default(), me()).await);
+        }
         self.ask(controller, async |engine, _| {
             let reset = LabelChange { set: Default::default(), remove: Vec::new(), reset: true };
             _ = engine.label_worker(WorkerId("c".into()), reset, me()).await;
@@ -76,6 +82,15 @@ impl User<'_> {
             self.create(jobs.iter().map(|job| job.head().name.to_owned()).collect());
             return None;
         }
+        if self.sim.seed >= policies::FROM_SEED && self.random.chance(if ledger.policies().next().is_some() { 4 } else { 50 }) {
+            let policy = policies::policy(&mut self.random);
+            self.send("PATCH /folders/{path}", async move |engine| engine.set_policy(folder_path(), policy, me()).await);
+            return None;
+        }
+        if self.sim.seed >= policies::FROM_SEED && self.random.chance(5) {
+            self.change_secret();
+            return None;
+        }
         let job = any(&mut self.random, jobs)?.unpack();
         match self.random.below(100) {
             0..=14 => self.edit(job),
@@ -86,6 +101,13 @@ impl User<'_> {
             _ => self.administer()?,
         }
         Some(())
+    }
+
+    fn change_secret(&mut self) {
+        let path = format!("{}{}", self.random.pick(&["", FOLDER]), secrets::NAME);
+        let value = (!self.sim.witness.ledger.has_secret(&path)).then(|| secrets::value_at(&path));
+        let route = if value.is_some() { "PUT /secrets/{path}" } else { "DELETE /secrets/{path}" };
+        self.send(route, async move |engine| engine.set_secret(&path, value.as_deref(), me()).await);
     }
 
     /// Says what the next call means for the oracle.
@@ -131,13 +153,17 @@ impl User<'_> {
         Requester { key: Some(self.random.next().to_string()), ..me() }
     }
 
+    fn values(&mut self) -> Values {
+        if super::is_steered(self.sim.seed) { parameters::values(&mut self.random) } else { Values::new() }
+    }
+
     fn name(&mut self, is_in_folder: bool) -> String {
         self.sim.users.jobs_made += 1;
         format!("{}job {}", if is_in_folder { FOLDER } else { "" }, self.sim.users.jobs_made)
     }
 
     fn create(&mut self, others: Vec<String>) {
-        let folder_percent = self.random.pick(&[10, 10, 90]);
+        let folder_percent = self.random.pick(if self.sim.seed >= policies::FROM_SEED { &[10, 60, 90] } else { &[10, 10, 90] });
         let mut names = Vec::new();
         let mut specs = Vec::new();
         for _ in 0..self.random.pick(&[1, 1, 2, 3, 4]) {
@@ -149,6 +175,10 @@ impl User<'_> {
         if super::is_steered(self.sim.seed) {
             jobs::add_deadlines(&mut self.random, self.now, &mut specs);
             jobs::steer(&mut self.random, &mut specs);
+            specs.iter_mut().for_each(|spec| parameters::add_rules(&mut self.random, spec));
+        }
+        if self.sim.seed >= policies::FROM_SEED {
+            specs.iter_mut().step_by(2).for_each(secrets::name_in);
         }
         let root = specs.remove(0);
         let rule = self.folder(None);
@@ -167,7 +197,10 @@ impl User<'_> {
         self.job = Some(id);
         let replace = |spec| JobChange::Replace { id, expected: None, spec };
         let parents = Vec::from_iter(old.after.iter().map(|edge| edge.job.to_string()));
-        let new = jobs::job(&mut self.random, self.now, &old.name, &parents, &[]);
+        let mut new = jobs::job(&mut self.random, self.now, &old.name, &parents, &[]);
+        if super::is_steered(self.sim.seed) {
+            parameters::add_rules(&mut self.random, &mut new);
+        }
         let (route, change) = match self.random.below(20) {
             choice if choice < 6 || !old.is_enabled => ("PATCH /jobs/{id}", replace(JobSpec { is_enabled: !old.is_enabled, ..old })),
             6..=9 => ("PATCH /jobs/{id}", replace(JobSpec { name: self.name(!old.name.starts_with(FOLDER)).into(), ..old })),
@@ -198,8 +231,9 @@ impl User<'_> {
             self.means(Ask::RunAlone, due.0 - 200..=due.0 + 10_000);
         }
         let me = self.with_key();
+        let values = self.values();
         self.send_for_time("POST /jobs/{id}/run", async move |engine| {
-            let started = if is_with_flow { engine.trigger_flow(job, Values::new(), me) } else { engine.trigger(job, Values::new(), me) };
+            let started = if is_with_flow { engine.trigger_flow(job, values, me) } else { engine.trigger(job, values, me) };
             Ok(Some(started.await?.run.scheduled_at))
         });
     }
@@ -273,7 +307,10 @@ impl User<'_> {
             1 => ("POST /runs/{run}/repeat", Ask::Redo, RepairRequest::RepeatFrom(steps)),
             2 => ("POST /runs/{run}/repeat", Ask::RedoOnly, RepairRequest::RepeatOnly(steps)),
             3..=4 => {
-                let values = Values::from_iter(self.random.chance(20).then(|| ("A".into(), "by hand".into())));
+                let mut values = Values::from_iter(self.random.chance(20).then(|| ("A".into(), "by hand".into())));
+                if !values.is_empty() {
+                    values.extend(self.values());
+                }
                 (
                     "POST /runs/{run}/mark-done",
                     Ask::MarkDone,

@@ -1,7 +1,7 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
 //! `site` is their server. The topics are `alarms`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`,
-//! `repairs`, `restarts`, `steering` and `unknown`. `promises` has a random history.
+//! `parameters`, `repairs`, `restarts`, `steering` and `unknown`. `promises` has a random history.
 
 mod alarms;
 mod days;
@@ -12,6 +12,7 @@ mod late;
 mod lists;
 mod marks;
 mod needs;
+mod parameters;
 mod promises;
 mod repairs;
 mod restarts;

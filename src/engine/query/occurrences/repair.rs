@@ -4,8 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::query::flow::{ancestors, up_to};
 use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
 use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
 use chrono_flow_model::{
     JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, Verdict,
@@ -45,10 +47,16 @@ pub enum Objection {
     FlowUnknown,
     /// A step, and its parameter.
     ValueGone(String, String),
+    /// A step has added this parameter after it left the steps of another folder.
+    ValueForeign(String, String),
     /// This target may have started the run. The history does not keep the variables of its message.
     MessageGone(String),
     ValueMissing(String, String),
     ValueUnused(String),
+    /// A step refuses a value of the mark.
+    ValueRefused(String, Refusal),
+    /// A step refuses a value that it had, because its rules have changed.
+    ValueOutdated(String, Refusal),
     /// With the steps that have work left.
     DoneAlready(Vec<String>),
     IsPart,
@@ -113,12 +121,16 @@ impl Planner<'_> {
         if let RepairAction::RepeatOnly(_) = action {
             action = RepairAction::RepeatOnly(with_steps_between(&flow, &action));
         }
+        if kept.is_none() && counting.is_some() {
+            flow.members.iter().try_for_each(|step| self.check_old_edges(&flow, step))?;
+        }
         let selections = action.select(&flow);
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
         let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
             self.check_values(&flow, &selections, past.as_ref(), jobs, values)?
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;
+            self.check_old_values(&flow, &selections, past.as_ref())?;
             Vec::new()
         };
 
@@ -218,6 +230,20 @@ impl Planner<'_> {
         lost.filter_map(|it| it.worker_id.clone()).find(is_silent).map_or(Ok(()), |worker| Err(Objection::MayStillRun(worker)))
     }
 
+    /// A flow from the history has its old edges. The right to add a parameter was checked only for those of today.
+    fn check_old_edges(&self, flow: &Group, step: &Member) -> Result<(), Objection> {
+        let Some(job) = self.ledger.job(step.job).filter(|job| job.revision != step.revision) else { return Ok(()) };
+        let is_new = |name: &&String| self.counted(step.job).is_none_or(|run| !run.parameters.contains_key(*name));
+        let Some(name) = job.spec.parameters.keys().find(is_new) else { return Ok(()) };
+        let today = up_to(self.ledger, &[&job.spec.name]);
+        let is_foreign = |earlier: &Member| !today.contains(&earlier.job) && split(&self.name(earlier)).0 != split(&job.spec.name).0;
+        if ancestors(flow, step.job).into_iter().any(is_foreign) {
+            Err(Objection::ValueForeign(self.name(step), name.clone()))
+        } else {
+            Ok(())
+        }
+    }
+
     /// A repeat would leave out a drained worker, and so be done without the part that has failed there.
     fn check_workers(&self, step: &Member) -> Result<(), Objection> {
         let parts = self.counted(step.job).into_iter().flat_map(|whole| parts_of(whole, &self.family.runs).into_values());
@@ -225,15 +251,29 @@ impl Planner<'_> {
         workers.find(|worker| self.ledger.is_drained(worker)).map_or(Ok(()), |worker| Err(Objection::Drained(self.name(step), worker)))
     }
 
+    /// A refused value would turn work that was done into a failure. The values that a kept flow has written are left to the worker.
+    fn check_old_values(&self, flow: &Group, selections: &[Selection], past: Option<&PastFlow>) -> Result<(), Objection> {
+        for (step, number) in flow.members.iter().zip(0..).filter(|(_, number)| selections[*number as usize].is_selected()) {
+            let Some(job) = self.ledger.job(step.job) else { continue };
+            let mut given = flow.parameters.as_deref().cloned().unwrap_or_default();
+            let is_first = !step.stage().is_final() && step.after.iter().all(|edge| !is_selected(selections, edge.step));
+            if number == 0 || is_first && past.is_some() {
+                given.extend(past.and_then(|past| past.parameters.get(&number)).cloned().unwrap_or_default());
+                job.spec.declared().check(&given).map_err(|refusal| Objection::ValueOutdated(self.name(step), refusal))?;
+            }
+        }
+        Ok(())
+    }
+
     /// The values from the history that a step gets unless a repeated step writes them anew. The history does not say who wrote them.
     fn reused(&self, past: &PastFlow, selections: &[Selection]) -> Vec<String> {
-        let is_selected = |step: u32| selections.get(step as usize).is_some_and(|it| it.is_selected());
         let mut names = BTreeSet::new();
-        for (number, values) in past.parameters.iter().filter(|(number, _)| is_selected(**number)) {
+        for (number, values) in past.parameters.iter().filter(|(number, _)| is_selected(selections, **number)) {
             let step = &past.steps.members[*number as usize];
             let defaults = self.declared(step.job);
             let written = values.iter().filter(|(name, value)| defaults.get(*name).and_then(Option::as_ref) != Some(value));
-            names.extend(written.filter(|_| step.after.iter().any(|edge| is_selected(edge.step))).map(|(name, _)| name.clone()));
+            names
+                .extend(written.filter(|_| step.after.iter().any(|edge| is_selected(selections, edge.step))).map(|(name, _)| name.clone()));
         }
         Vec::from_iter(names)
     }
@@ -421,18 +461,30 @@ impl Planner<'_> {
         let mut defaulted = BTreeSet::new();
         for (step, number) in later().filter(|(step, _)| !self.is_for_failure_of(flow, step, marked) && !self.is_needless(step.job)) {
             let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
-            let has_source = |name: &String| {
+            let has_source = |name: &str| {
                 given.iter().flatten().any(|it| it.contains_key(name)) || flow.members.iter().any(|it| it.values.contains_key(name))
             };
-            for (name, default) in self.declared(step.job).into_iter().filter(|(name, _)| !has_source(name)) {
-                if default.is_none() || is_ahead {
-                    return Err(Objection::ValueMissing(self.name(step), name));
+            let Some(job) = self.ledger.job(step.job) else { continue };
+            // An empty value stands for one that a step in between writes.
+            let has_step_between =
+                later().any(|(other, its)| other.stage() < step.stage() || step.after.iter().any(|edge| edge.step == its));
+            let mut meant = values.clone();
+            meant.retain(|_, value| !(value.is_empty() && has_step_between));
+            job.spec.declared().check_given(&meant).map_err(|refusal| Objection::ValueRefused(self.name(step), refusal))?;
+            for parameter in job.spec.declared().iter().filter(|parameter| !has_source(parameter.name)) {
+                let is_needed = if parameter.default.is_some() { is_ahead } else { !parameter.is_optional() };
+                if is_needed {
+                    return Err(Objection::ValueMissing(self.name(step), parameter.name.to_owned()));
                 }
-                defaulted.insert(name);
+                defaulted.insert(parameter.name.to_owned());
             }
         }
         Ok(Vec::from_iter(defaulted))
     }
+}
+
+fn is_selected(selections: &[Selection], step: u32) -> bool {
+    selections.get(step as usize).is_some_and(|it| it.is_selected())
 }
 
 /// The named steps, and all on a path between two of them. Without those, the later step would not wait for the earlier one.

@@ -15,13 +15,15 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::JobChange;
-use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
+use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;
 
 use super::{backfill, confirm, repair, start};
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
+/// The buttons of a runner.
+const STARTS: [&str; 6] = ["run", "run_flow", "start", "start_flow", "again", "again_flow"];
 
 /// `POST /ui/do`
 pub async fn act(context: Arc<Context>, request: Request) -> Answer {
@@ -30,6 +32,9 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
     let run = || one("run").and_then(|id| uuid::Uuid::parse_str(id).ok()).map(RunId).ok_or_else(Problem::no_such_run);
     let job = || form.text("job").parse().map(JobId).map_err(|_| Problem::no_such_job());
     let (visit, back) = (Visit::of(&context, &request.headers), &form.back);
+    if !STARTS.contains(&form.text("do")) {
+        context.caller.check(Permit::Operate)?;
+    }
     // The name of a folder may end with a space.
     let folder = form.get("folder");
     match (one("do").unwrap_or_default(), folder) {
@@ -50,7 +55,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("cells_from", None) => return repair::cells::submit(visit, job()?, Action::RepeatFrom, form).await,
         ("cells_only", None) => return repair::cells::submit(visit, job()?, Action::RepeatOnly, form).await,
         ("cells_mark", None) => return repair::cells::submit(visit, job()?, Action::Mark, form).await,
-        ("start" | "start_flow", None) => return start::submit(&context, form).await,
+        ("start" | "start_flow", None) => return start::submit(visit, job()?, form).await,
         (action @ ("skip" | "undo_skip"), None) => {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;
             context.engine.skip(job()?, Some(at), action == "undo_skip", context.caller.requester(None)).await?;
@@ -82,7 +87,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
 fn pause(context: &Context, reason: Option<&str>, until: Option<&str>, zone: Option<&str>) -> Result<Option<Pause>, Problem> {
     let until = until.map(|typed| context.clock(zone).read_typed(typed)).transpose();
     let until = until.map_err(|why| Problem::invalid_parameter("until", why))?;
-    Ok(folders::checked(context, Map::from_iter([("pause".to_owned(), json!({"reason": reason, "until": until}))]))?.pause)
+    Ok(folders::checked(context, Map::from_iter([("pause".to_owned(), json!({"reason": reason, "until": until}))]))?.folder.pause)
 }
 
 async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Result<(), Problem> {
@@ -179,7 +184,7 @@ async fn act_on(context: &Context, id: JobId, form: &Form) -> Result<Option<Run>
 async fn restoration(context: &Context, id: JobId, version: Revision) -> Result<JobChange, Problem> {
     let (job, _) = lookup::load(context, id).await?;
     // The guard lets operators write what looks unchanged to them, so its answer would depend on the versions.
-    if context.caller.rights.on_job(&job.spec.name) < Some(Role::Editor) {
+    if !context.caller.rights.over_job(&job.spec.name).has(Permit::Edit) {
         return Err(Problem::forbidden(format!("this needs the role `editor` on the job `{}`", job.spec.name)));
     }
     let records = lookup::revisions(context, id, VERSIONS_MAX).await?;

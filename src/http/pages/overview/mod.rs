@@ -4,6 +4,7 @@
 
 mod attention;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use maud::Markup;
@@ -16,10 +17,10 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_engine::api::FailedFlows;
 use chrono_flow_model::fates::start_of;
-use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, Scope};
+use chrono_flow_model::{JobId, Occurrence, Permit, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
-use chrono_flow_ui::pages::overview::{EARLIER_SHOWN, deadlines};
+use chrono_flow_ui::pages::overview::{EARLIER_SHOWN, deadlines, runner};
 use chrono_flow_ui::pages::runs::attempts;
 use chrono_flow_ui::{self as ui, Overview, last_day};
 
@@ -31,6 +32,8 @@ const TROUBLE_LOOKED_AT: u32 = 500;
 const MARKS_SHOWN: usize = 100;
 const RUNNING_SHOWN: usize = 50;
 const COMING_SHOWN: usize = 8;
+const OWN_JOBS_SHOWN: u32 = 20;
+const OWN_RUNS_SHOWN: u32 = 10;
 
 /// `GET /ui`
 pub async fn without_slash(_: Arc<Context>, _: Request) -> Answer {
@@ -40,7 +43,20 @@ pub async fn without_slash(_: Arc<Context>, _: Request) -> Answer {
 /// `GET /ui/`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let visit = Visit::of(&context, &request.headers);
+    if !context.caller.rights.over_any().has(Permit::Inspect) {
+        return visit.show("", "Your jobs", &own_jobs(&visit).await?);
+    }
     visit.show("", "Overview", &context.refreshes.share(visit.refresh_key(&request), content(&visit)).await?)
+}
+
+async fn own_jobs(visit: &Visit<'_>) -> Result<Markup, Problem> {
+    let mut page = visit.context.engine.jobs(&JobFilter::default(), None, OWN_JOBS_SHOWN).await?;
+    page.jobs.sort_by(|one, other| one.spec.name.cmp(&other.spec.name));
+    let runs = visit.runs(&RunFilter { until: Some(visit.now() + 1), ..RunFilter::default() }, OWN_RUNS_SHOWN).await?;
+    // A root that has succeeded must not pass for its flow. Without the database, the runs stand alone.
+    let flows = BTreeMap::from_iter(runs.iter().filter_map(|run| Some((run.flow.as_ref()?.id, (run.job_id, run.scheduled_at)))));
+    let families = visit.context.engine.families_at(&Vec::from_iter(flows.into_values())).await.unwrap_or_default();
+    Ok(runner::own_jobs(&page.jobs, page.total > page.jobs.len() as u64, &runs, &families, &visit.clock))
 }
 
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {

@@ -12,7 +12,7 @@ use chrono_flow_model::runs::ending::capital;
 use super::content::field::{Field, TARGETS, Widget, lies_in};
 use super::content::fill::text_of;
 use super::content::mistake::{Mistake, sentence};
-use super::content::typed::{SECRET, Typed, UNSET};
+use super::content::typed::{RULE, SECRET, Typed, UNSET};
 use super::offers::Offers;
 
 /// The list on top names this many errors.
@@ -214,6 +214,7 @@ impl<'a> Controls<'a> {
             select name=(name) aria-label={ (of) ": kind of value" } {
                 option value="" { (text) }
                 option value=(other) selected[self.typed.text(name) == other] { (words) }
+                @if other == UNSET { option value=(RULE) selected[self.typed.text(name) == RULE] { "Rule" } }
             }
         }
     }

@@ -30,7 +30,7 @@ pub use backfill::{BackfillPage, backfill};
 pub use grid::{GridPage, View};
 pub use head::{JobPage, Tab, schedule};
 pub use history::{History, Period, Sample};
-pub use start::{StartPage, UNSET, VALUE, start};
+pub use start::{LaterSteps, StartPage, UNSET, VALUE, start};
 pub use ties::{Ties, has_later_steps, in_short, is_root};
 pub use versions::{as_yaml, changes, definition};
 

@@ -1,11 +1,15 @@
 //! The form that runs a job with values for its parameters.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 
+use crate::markdown::description;
 use crate::time::Clock;
-use crate::widgets::icon;
+use crate::widgets::{icon, prose};
 use chrono_flow_model::jobs::folder::split;
-use chrono_flow_model::{Job, Run};
+use chrono_flow_model::jobs::parameters::Parameter;
+use chrono_flow_model::{Job, ParameterType, Run};
 
 use super::head::{Start, command, crumbs, starts};
 
@@ -14,67 +18,134 @@ pub const VALUE: &str = "value.";
 /// The field with the names of the parameters that stay unset.
 pub const UNSET: &str = "unset";
 
+/// Whether the reader can start the steps after the job too.
+#[derive(PartialEq)]
+pub enum LaterSteps {
+    None,
+    Allowed,
+    Forbidden,
+}
+
 pub struct StartPage<'a> {
     pub job: &'a Job,
     /// The earlier run whose values fill the form.
     pub from: Option<&'a Run>,
-    pub has_later_steps: bool,
+    pub later_steps: LaterSteps,
+    /// A sentence for each parameter whose value was refused.
+    pub mistakes: &'a BTreeMap<String, String>,
 }
 
 pub fn start(page: &StartPage, clock: &Clock) -> Markup {
     let (job, declared) = (page.job, &page.job.spec.parameters);
     let dropped: Vec<&String> =
         page.from.iter().flat_map(|run| run.parameters.keys()).filter(|name| !declared.contains_key(*name)).collect();
-    let [main, other] = starts(page.has_later_steps && job.spec.after.is_empty());
+    let [main, other] = starts(page.later_steps == LaterSteps::Allowed && job.spec.after.is_empty());
     let action = |start: &Start| if start.is_flow { "start_flow" } else { "start" };
     html! {
         main #main.start {
             nav.crumbs aria-label="Folder" { (crumbs(&job.spec.name)) " " a href={ "/ui/jobs/" (job.id) } { bdi { (split(&job.spec.name).1) } } " /" }
-            h1 { (main.label) }
-            (command(job))
+            h1 { "Run " bdi { (split(&job.spec.name).1) } }
+            @if let Some(text) = &job.spec.description { (description(text)) }
             p.muted {
-                @if declared.is_empty() { "This job has no parameters." } @else { "The command finds these values in its environment. They apply to this run only." }
+                @if declared.is_empty() { "This job has no parameters." } @else { "These values apply to this run only." }
                 @if let Some(run) = page.from {
                     " The form has the values of " a href={ "/ui/runs/" (run.id) } { "the run at " (clock.when(run.scheduled_at)) ", " (clock.zone_words()) } "."
                 }
             }
+            @if page.later_steps == LaterSteps::Forbidden {
+                div.notice.skipped { (icon("skipped")) p { "Only this job will run. You may not start the steps after it." } }
+            }
             @if !dropped.is_empty() {
                 div.notice.skipped { (icon("skipped")) p { "The new run does not get these parameters, because the job no longer declares them:" @for name in dropped { " " code { (name) } } } }
             }
+            @if !page.mistakes.is_empty() {
+                div.notice.failed role="alert" {
+                    (icon("failed"))
+                    p {
+                        "Nothing was started. Correct"
+                        @for (count, (index, it)) in job.spec.declared().iter().enumerate().filter(|(_, it)| page.mistakes.contains_key(it.name)).enumerate() {
+                            @if count > 0 { "," } " " a href={ "#value-" (index) } { code { (it.name) } }
+                        }
+                        "."
+                    }
+                }
+            }
             form.fields method="post" action="/ui/do" {
+                input type="hidden" name=(crate::BACK) value={ "/ui/jobs/" (job.id) "/run" @if let Some(run) = page.from { "?from=" (run.id) } };
                 input type="hidden" name="job" value=(job.id);
                 @if let Some(run) = page.from { input type="hidden" name="from" value=(run.id); }
-                @for (index, (name, default)) in declared.iter().enumerate() {
-                    (parameter(index, name, default.as_deref(), page.from.and_then(|run| run.parameters.get(name))))
-                }
+                @for (index, parameter) in job.spec.declared().iter().enumerate() { (field(page, index, parameter)) }
                 p.actions {
                     button.primary name="do" value=(action(&main)) { (icon("run")) (main.label) }
-                    @if page.has_later_steps { button name="do" value=(action(&other)) { (other.label) } }
+                    @if page.later_steps == LaterSteps::Allowed { button name="do" value=(action(&other)) { (other.label) } }
                     a.button href={ "/ui/jobs/" (job.id) } { "Cancel" }
                 }
             }
+            (command(job))
         }
     }
 }
 
-fn parameter(index: usize, name: &str, default: Option<&str>, earlier: Option<&String>) -> Markup {
-    let (value, hint) = (earlier.map(String::as_str).or(default).unwrap_or_default(), format!("hint-{index}"));
+fn field(page: &StartPage, index: usize, parameter: Parameter) -> Markup {
+    let Parameter { name, default, rule } = parameter;
+    let earlier = page.from.and_then(|run| run.parameters.get(name));
+    let mistake = page.mistakes.get(name);
     html! {
-        div.field {
-            label {
+        div.field data-key=(name) {
+            label for={ "value-" (index) } {
                 code { (name) }
-                // A field of one line would drop line breaks. Browsers drop the first one in a `textarea`.
-                @if value.contains(['\n', '\r']) { textarea.mono name={ (VALUE) (name) } rows="4" aria-describedby=(hint) spellcheck="false" { "\n" (value) } }
-                @else { input.mono name={ (VALUE) (name) } value=(value) aria-describedby=(hint) spellcheck="false" autocomplete="off"; }
+                @if default.is_none() && rule.is_some() { " " span.muted { @if parameter.needs_value() { "required" } @else { "optional" } } }
             }
-            small id=(hint) {
+            (control(index, parameter, earlier.map(String::as_str).or(default).unwrap_or_default(), mistake.is_some()))
+            div id={ "hint-" (index) } {
+                @if let Some(mistake) = mistake { small.mistake { (prose(mistake)) } }
+                @if let Some(help) = rule.and_then(|rule| rule.description.as_ref()) { small.help { bdi { (help.trim()) } } }
+                @else if let Some(pattern) = rule.and_then(|rule| rule.pattern.as_ref()) { small { "Pattern: " code { (pattern) } } }
                 @match default {
-                    None => { "It has no default. Enter a value, or choose to run without it." }
-                    Some("") => { "Default: empty" }
-                    Some(default) => { "Default: " code.parameters { (default) } }
+                    None => { @if rule.is_none() { small { "It has no default. Enter a value, or choose to run without it." } } }
+                    Some("") => { small { "Default: empty" } }
+                    Some(default) => { small { "Default: " code.parameters { (default) } } }
                 }
             }
-            @if default.is_none() { label.unset { input type="checkbox" name=(UNSET) value=(name); span { "Run without " code { (name) } } } }
+            @if default.is_none() && rule.is_none() { label.unset { input type="checkbox" name=(UNSET) value=(name); span { "Run without " code { (name) } } } }
+        }
+    }
+}
+
+/// The server checks the value, because the patterns of browsers differ from ours.
+fn control(index: usize, parameter: Parameter, value: &str, is_wrong: bool) -> Markup {
+    let mut choices: Vec<&str> = parameter.rule.iter().flat_map(|rule| &rule.choices).map(String::as_str).collect();
+    let kind = parameter.rule.map(|rule| rule.kind).unwrap_or_default();
+    if choices.is_empty() && kind == ParameterType::Boolean {
+        choices = vec!["true", "false"];
+    }
+    let input_type = match kind {
+        // The rule has changed since an earlier run. A browser would drop the value in silence.
+        _ if !value.is_empty() && parameter.check(Some(value)).is_err() => None,
+        ParameterType::Integer => Some("number"),
+        ParameterType::Date => Some("date"),
+        ParameterType::Text | ParameterType::Boolean => None,
+    };
+    let id = format!("value-{index}");
+    let name = format!("{VALUE}{}", parameter.name);
+    let hint = format!("hint-{index}");
+    let invalid = is_wrong.then_some("true");
+    html! {
+        @if !choices.is_empty() {
+            select id=(id) name=(name) aria-describedby=(hint) aria-invalid=[invalid] {
+                // A browser takes the first option if none is selected, which after an error must not be a value that nobody chose.
+                @if (parameter.default.is_none() || is_wrong) && !choices.contains(&"") {
+                    option value="" { @if parameter.is_optional() && parameter.default.is_none() { "Not set" } @else { "Choose…" } }
+                }
+                @if !value.is_empty() && !choices.contains(&value) { option value=(value) selected { (value) " (no longer allowed)" } }
+                @for choice in choices { option value=(choice) selected[choice == value] { @if choice.is_empty() { "Empty" } @else { (choice) } } }
+            }
+        // A field of one line would drop line breaks. Browsers drop the first one in a `textarea`.
+        } @else if value.contains(['\n', '\r']) {
+            textarea.mono id=(id) name=(name) rows="4" aria-describedby=(hint) aria-invalid=[invalid] spellcheck="false" { "\n" (value) }
+        } @else {
+            input.mono id=(id) name=(name) value=(value) type=[input_type] aria-describedby=(hint) aria-invalid=[invalid]
+                spellcheck="false" autocomplete="off" autocapitalize="off" autocorrect="off";
         }
     }
 }

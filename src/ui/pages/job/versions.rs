@@ -96,7 +96,9 @@ pub fn changes(page: &JobPage, records: &[JobRecord], clock: &Clock) -> Markup {
 }
 
 fn changed<'a>(old: &Value, new: &'a Value) -> Vec<&'a str> {
-    new.as_object().into_iter().flatten().filter(|(name, value)| old[*name] != **value).map(|(name, _)| name.as_str()).collect()
+    // As texts, because the order of parameters counts.
+    let text = Value::to_string;
+    new.as_object().into_iter().flatten().filter(|(name, value)| text(&old[*name]) != text(value)).map(|(name, _)| name.as_str()).collect()
 }
 
 /// One field as YAML. Empty if it has no value.

@@ -1,9 +1,10 @@
 //! The overview: the work that is not done, running commands, the next runs, and then the scheduler.
 //!
-//! - `attention`: the jobs that need it. `deadlines`: those of today.
+//! - `attention`: the jobs that need it. `deadlines`: those of today. `runner`: the page that runners get instead.
 
 pub mod attention;
 pub mod deadlines;
+pub mod runner;
 
 use std::collections::BTreeSet;
 

@@ -20,7 +20,7 @@ use chrono_flow_model::{Backfill, Run, UnixMs};
 use list::moment;
 
 pub use filters::{Choices, Filters};
-pub use list::{place, table, turn};
+pub use list::{place, table, turn, with_retries};
 
 #[derive(Default)]
 pub struct RunsPage<'a> {

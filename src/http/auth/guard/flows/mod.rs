@@ -5,7 +5,7 @@ mod ties;
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
-use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
+use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Permit, Run, RunId, Step, UnixMs, Values};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -20,18 +20,23 @@ impl EngineGuard {
     }
 
     pub async fn trigger_flow(&self, job: JobId, parameters: Values, requester: Requester) -> Outcome<Triggered> {
-        self.need_flow(job).await?;
+        self.need_flow(job, Permit::Start).await?;
         self.engine.get()?.trigger_flow(job, parameters, requester).await
     }
 
-    /// Checks the right to run a job with its later steps.
-    pub(super) async fn need_flow(&self, job: JobId) -> Outcome<()> {
-        if self.caller.rights.everywhere() < Some(Role::Operator) {
+    /// Checks a permit on a job and its later steps.
+    pub async fn need_flow(&self, job: JobId, needed: Permit) -> Outcome<()> {
+        if !self.caller.rights.over_all().has(needed) {
             self.need_current().await?;
-            self.need_on_job(job, Role::Operator)?;
-            self.need_on_all(&self.related(Relation::Later(job)), Role::Operator, "all later steps")?;
+            self.need_on_job(job, needed)?;
+            self.need_on_all(&self.related(Relation::Later(job)), needed, "all later steps")?;
         }
         Ok(())
+    }
+
+    /// Whether the caller may start a job, but not all of its later steps.
+    pub fn starts_only(&self, job: JobId) -> bool {
+        self.over_job(job).has(Permit::Start) && self.need_on_all(&self.related(Relation::Later(job)), Permit::Start, "").is_err()
     }
 
     pub async fn resume_flow(&self, run: RunId, from: Option<JobId>, requester: Requester) -> Outcome<Flow> {
@@ -85,7 +90,7 @@ impl EngineGuard {
 
     pub fn locks(&self) -> Vec<LockInfo> {
         let mut locks = self.engine.read(|engine| engine.locks());
-        locks.retain(|lock| self.sees_name(&lock.name));
+        locks.retain(|lock| self.caller.rights.over_name(&lock.name).has(Permit::Inspect));
         for lock in &mut locks {
             lock.jobs.retain(|name| self.sees_name(name));
             for user in lock.holders.iter_mut().chain(&mut lock.queue).filter(|user| self.hides(user.job_id)) {
@@ -128,7 +133,7 @@ impl EngineGuard {
     async fn flow_to_run(&self, run: RunId) -> Outcome<Option<Flow>> {
         let flow = self.whole_flow(run).await?;
         let names: Vec<String> = flow.iter().flat_map(|flow| &flow.steps).filter_map(|step| step.job_name.clone()).collect();
-        self.need_on_all(&names, Role::Operator, "all steps of this flow").map(|()| flow)
+        self.need_on_all(&names, Permit::Operate, "all steps of this flow").map(|()| flow)
     }
 
     fn related(&self, relation: Relation<'_>) -> Vec<String> {
@@ -136,8 +141,8 @@ impl EngineGuard {
     }
 
     /// The refusal has none of the names, because the caller may not see them.
-    pub(super) fn need_on_all(&self, names: &[String], needed: Role, on: &str) -> Outcome<()> {
-        names.iter().try_for_each(|name| self.need(self.caller.rights.on_job(name), needed, on))
+    pub(super) fn need_on_all(&self, names: &[String], needed: Permit, on: &str) -> Outcome<()> {
+        names.iter().try_for_each(|name| self.need(self.caller.rights.over_job(name), needed, on))
     }
 
     /// Another controller may have just changed an edge.
@@ -150,6 +155,6 @@ impl EngineGuard {
     }
 
     pub(super) fn sees_name(&self, name: &str) -> bool {
-        self.caller.rights.on_job(name).is_some()
+        self.caller.rights.over_job(name).has(Permit::See)
     }
 }

@@ -5,7 +5,7 @@ use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_engine::api::{EngineError, FlowError, RepairPlan, Requester};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
-use chrono_flow_model::{Occurrence, RepairRequest, Repaired, Role, RunId, Values};
+use chrono_flow_model::{Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
 
 const SELECTED: &str = "all steps that would run";
 
@@ -16,14 +16,14 @@ impl EngineGuard {
             check_mark(reason, values)?;
         }
         let engine = self.engine.get()?;
-        if self.caller.rights.everywhere() >= Some(Role::Operator) {
+        if self.caller.rights.over_all().has(Permit::Operate) {
             let plan = engine.plan_repair(run, request, &requester).await?;
             return engine.repair(plan, requester).await;
         }
 
         let before = self.occurrence_to_repair(run, &request).await?;
         let plan = engine.plan_repair(run, request, &requester).await.map_err(|error| self.show_objection(error))?;
-        self.need_on_all(&plan.selected, Role::Operator, SELECTED)?;
+        self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
         let Repaired { occurrence, flow_id, mut stale, paused, reused, defaulted, undone_by } =
             engine.repair(plan, requester).await.map_err(|error| self.show_error(error))?;
         stale.retain(|name| self.sees_name(name));
@@ -41,7 +41,7 @@ impl EngineGuard {
     pub async fn preview_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<RepairPlan> {
         let root = self.occurrence_to_repair(run, &request).await?;
         let mut plan = self.engine.get()?.plan_repair(run, request, requester).await.map_err(|error| self.show_objection(error))?;
-        self.need_on_all(&plan.selected, Role::Operator, SELECTED)?;
+        self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
         plan.stale.retain(|name| self.sees_name(name));
         Ok(RepairPlan { root, command: None, ..plan })
     }
@@ -50,15 +50,15 @@ impl EngineGuard {
     async fn occurrence_to_repair(&self, run: RunId, request: &RepairRequest) -> Outcome<Occurrence> {
         self.need_current().await?;
         let job = self.run_seen(run).await?.job_id;
-        self.need(self.on_job(job), Role::Operator, "the job of this run")?;
+        self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
         let steps = match request {
             RepairRequest::Repeat => &[][..],
             RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
         };
-        steps.iter().try_for_each(|step| self.need(self.on_job(*step), Role::Operator, SELECTED))?;
+        steps.iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;
         // The check of the values would confirm a guess of a later step's parameter.
         if matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty()) {
-            self.need_flow(job).await?;
+            self.need_flow(job, Permit::Operate).await?;
         }
         self.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job).ok_or(EngineError::NoSuchRun)
     }
@@ -66,8 +66,10 @@ impl EngineGuard {
     /// Objections about values name a parameter of their step.
     fn show_objection(&self, error: EngineError) -> EngineError {
         match self.show_error(error) {
-            EngineError::Flow(error) if error.has_hidden && matches!(error.code, "values_gone" | "value_missing") => {
-                self.lacks(Role::Operator, SELECTED)
+            EngineError::Flow(error)
+                if error.has_hidden && matches!(error.code, "values_gone" | "value_missing" | "value_refused" | "invalid_value") =>
+            {
+                self.lacks(Permit::Operate, SELECTED)
             }
             error => error,
         }

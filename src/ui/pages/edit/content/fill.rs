@@ -8,7 +8,7 @@ use chrono_flow_model::input::numbers::Unit;
 
 use super::field::{Field, Widget};
 use super::read::read;
-use super::typed::{SECRET, Typed, UNSET};
+use super::typed::{RULE, SECRET, Typed, UNSET};
 use super::yaml;
 
 /// More pairs are easier to edit as YAML.
@@ -46,7 +46,8 @@ fn fill(field: &Field, value: &Value, now: &Zoned) -> Option<Typed> {
         }
         (Widget::Rows, Value::Object(pairs)) if pairs.len() <= ROWS_MAX => {
             for (row, (name, value)) in pairs.iter().enumerate() {
-                let (kind, text) = kind_and_text(field.of_row(), value)?;
+                let rule = (value.is_object() && path == "parameters").then(|| yaml::show_value(value));
+                let (kind, text) = rule.as_deref().map(|rule| (RULE, rule.trim_end())).or_else(|| kind_and_text(field.of_row(), value))?;
                 typed.set(&field.cell(row, "name"), held(name, false)?);
                 typed.set(&field.cell(row, "kind"), kind);
                 typed.set(&field.cell(row, "value"), held(text, field.has_long_rows())?);

@@ -8,7 +8,7 @@ use chrono_flow_model::input::{fields, words};
 
 use super::field::{Field, Widget, lies_in};
 use super::mistake::Mistake;
-use super::typed::{SECRET, Typed, UNSET};
+use super::typed::{RULE, SECRET, Typed, UNSET};
 use super::yaml;
 
 /// The controls that are not fields.
@@ -136,6 +136,11 @@ fn read_rows(field: &Field, typed: &Typed, mistakes: &mut Vec<Mistake>) -> Optio
             _ if pairs.contains_key(name) => Err(format!("`{name}` has two rows")),
             UNSET if !text.is_empty() => Err(format!("`{name}` has a value, but “No default” is chosen")),
             UNSET => Ok(Value::Null),
+            RULE => match yaml::read_value(text) {
+                Ok(Some(rule @ Value::Object(_))) => Ok(rule),
+                Ok(_) => Err(format!("the rule of `{name}` needs lines such as `type: date` and `required: true`")),
+                Err(why) => Err(format!("the rule of `{name}`, {why}")),
+            },
             SECRET => Ok(json!({"secret": trim(text)})),
             _ if field.of_row()["format"] == "label-value" => Ok(text.trim().into()),
             _ => Ok(text.into()),

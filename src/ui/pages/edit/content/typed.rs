@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The kinds of a value, beside text.
 pub const SECRET: &str = "secret";
 pub const UNSET: &str = "unset";
+pub const RULE: &str = "rule";
 
 #[derive(Clone, Default, Debug)]
 pub struct Typed(BTreeMap<String, Vec<String>>);

@@ -61,7 +61,8 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("catch_up_window_s", "Catch up within", "", "Older runs stay missed."),
     ("catch_up_max", "Runs to catch up on", "", "At most, if all catch up."),
     ("env", "Environment variables", "", "For a secret, type the name of its file in the `--secrets-dir` of the worker."),
-    ("parameters", "Parameters", "", "Variables that a run by hand or an earlier step can set."),
+    ("parameters", "Parameters", "", "Variables that a run by hand or an earlier step can set. A rule has lines such as `type: date`, with `type`, `required`, \
+         `default`, `choices`, `pattern` and `description`."),
     ("user", "Run as the user", "The first allowed one", "The worker must allow it with `--run-as`."),
     ("working_dir", "Working directory", "The worker chooses", "With `--run-as`, the default is the user’s home."),
     ("stdin", "Standard input", "", ""),

@@ -1,0 +1,70 @@
+//! A parameter that may be missing where the command needs it: `rm -r /customers/$CUSTOMER`.
+
+use chrono_flow_model::{Code, JobSpec, Warning};
+
+use super::action::is_for_shell;
+use super::script::{self, program};
+
+pub fn in_path(spec: &JobSpec) -> Option<Warning> {
+    let may_be_unset = |name: &str| !spec.env.contains_key(name) && !["HOME", "USER", "LOGNAME", "PATH"].contains(&name);
+    let mut names = spec.declared().iter().filter(|it| it.default.is_none() && !it.needs_value() && may_be_unset(it.name)).peekable();
+    // A step gets its values from earlier steps.
+    names.peek().filter(|_| spec.after.is_empty())?;
+    let shell = spec.shell.as_deref();
+    let text = spec.command.as_deref().filter(|text| is_for_shell(text, shell))?;
+    let commands = script::pipelines(text).concat();
+    let programs = || commands.iter().filter_map(|command| program(command));
+
+    let options = programs().filter(|(name, _)| *name == "set").flat_map(|(_, words)| words).map(String::as_str);
+    let stops = |option: &str| option == "nounset" || option.starts_with('-') && option.contains('u');
+    if options.chain(shell.unwrap_or_default().split_whitespace()).any(stops) {
+        return None;
+    }
+    let is_unguarded = |name: &str| {
+        let plain = programs().filter(|(program, _)| !["[", "test", "case"].contains(program)).flat_map(|(_, words)| words);
+        let uses = Vec::from_iter(plain.flat_map(|word| texts_around(word, name)).filter_map(around_expansion));
+        // Any other mention may test it, or give it a value.
+        uses.len() == texts_around(text, name).count() && uses.iter().any(|(before, after)| before.ends_with('/') || after.starts_with('/'))
+    };
+    let name = names.map(|parameter| parameter.name).find(|name| is_unguarded(name))?;
+    let text = format!("The command has `{name}` in a path. A run without a value for it would use another path.");
+    Some(Code::ParameterInPath.warn(text, format!("Declare it as `{name}: {{required: true}}`, or give it a default.")).at("parameters"))
+}
+
+/// The texts before and after each mention of a name.
+fn texts_around<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
+    let all = text.match_indices(name).map(move |(at, _)| (&text[..at], &text[at + name.len()..]));
+    all.filter(move |(before, after)| !before.ends_with(is_of_name) && !after.starts_with(is_of_name))
+}
+
+/// None unless the mention is `$NAME` or `${NAME}`.
+fn around_expansion<'a>((before, after): (&'a str, &'a str)) -> Option<(&'a str, &'a str)> {
+    before.strip_suffix("${").zip(after.strip_prefix('}')).or(before.strip_suffix('$').zip(Some(after)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_parameter_in_a_path_that_nothing_tests_is_warned_of() {
+        let warns =
+            |command| in_path(&JobSpec { parameters: [("C".into(), None)].into(), ..JobSpec::new("a", "@daily", command) }).is_some();
+        for command in ["purge /customers/$C", "echo $C; rm -r \"${C}/cache\"", "curl -X DELETE https://a/users/$C"] {
+            assert!(warns(command), "{command}");
+        }
+        for command in [
+            "purge --customer=$C /a",
+            "purge /a/$CC",
+            "purge /a/${C:?}",
+            "C=${C:-all}; purge /a/$C",
+            "[ -n \"$C\" ] && purge /a/$C",
+            "[[ $C ]] && purge /a/$C",
+            "set -eu; purge /a/$C",
+            "#!/usr/bin/perl\nunlink \"/a/$C\"",
+        ] {
+            assert!(!warns(command), "{command}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The values that a parameter allows. A command gets a value exactly as it was given, so each type has only one spelling.
+
+use regex_lite::{Regex, RegexBuilder};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{form, limits};
+
+/// The size of a compiled pattern. The time of a match is at most proportional to it, and to the length of the value.
+const COMPILED_BYTES_MAX: usize = 64 * 1024;
+/// An error names this many choices.
+const CHOICES_SHOWN: usize = 12;
+
+/// The type of the value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ParameterType {
+    /// Any text that is not blank.
+    #[default]
+    Text,
+    /// A whole number of 64 bits, without `+` and leading zeros.
+    Integer,
+    /// `true` or `false`.
+    Boolean,
+    /// A date such as 2027-12-25.
+    Date,
+}
+
+/// The rule of a parameter. Its default is in `JobSpec::parameters`.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ParameterRule {
+    pub kind: ParameterType,
+    pub is_required: bool,
+    /// Empty: any value.
+    pub choices: Vec<String>,
+    pub pattern: Option<String>,
+    pub description: Option<String>,
+}
+
+impl ParameterRule {
+    pub(super) fn allows(&self, value: &str) -> bool {
+        let has_type = match self.kind {
+            ParameterType::Text => true,
+            // A shell would read `010` as 8.
+            ParameterType::Integer => value.parse::<i64>().is_ok_and(|number| number.to_string() == value),
+            ParameterType::Boolean => value.parse::<bool>().is_ok(),
+            ParameterType::Date => form::is_date(value),
+        };
+        has_type
+            && (self.choices.is_empty() || self.choices.iter().any(|choice| choice == value))
+            && self.pattern.as_deref().is_none_or(|pattern| whole_match(pattern).is_ok_and(|pattern| pattern.is_match(value)))
+    }
+
+    pub(super) fn is_too_long(&self, value: &str) -> bool {
+        self.pattern.is_some() && value.len() > limits::PATTERN_VALUE_BYTES_MAX
+    }
+
+    /// The allowed values in words.
+    pub fn allowed(&self) -> String {
+        if !self.choices.is_empty() {
+            let first = Vec::from_iter(self.choices.iter().take(CHOICES_SHOWN).map(|choice| format!("`{choice}`"))).join(", ");
+            return match self.choices.len().saturating_sub(CHOICES_SHOWN) {
+                0 => first,
+                more => format!("{first} and {more} more"),
+            };
+        }
+        let kind = match self.kind {
+            ParameterType::Text if self.pattern.is_some() => "text",
+            ParameterType::Text => "text that is not blank",
+            ParameterType::Integer => "a whole number such as 42, without leading zeros",
+            ParameterType::Boolean => "`true` or `false`",
+            ParameterType::Date => "a date such as 2027-12-25",
+        };
+        self.pattern.as_ref().map_or_else(|| kind.to_owned(), |pattern| format!("{kind} with the pattern `{pattern}`"))
+    }
+}
+
+pub(super) fn whole_match(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_BYTES_MAX).build();
+    // By itself first, because `a)|(b` would get out of the group.
+    compile(pattern)?;
+    compile(&format!(r"\A(?:{pattern})\z"))
+}
