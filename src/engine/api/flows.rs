@@ -61,8 +61,8 @@ pub enum Relation<'a> {
     Later(JobId),
     /// The jobs with these names, and their ancestors.
     UpTo(&'a [&'a str]),
-    /// The ancestors of this job in open flows, which keep the edges that they began with.
-    EarlierInOpenFlows(JobId),
+    /// The ancestors of this job in open and resumable flows, which keep the edges that they began with.
+    EarlierInKnownFlows(JobId),
 }
 
 fn unsupported<T>() -> Result<T, EngineError> {

@@ -178,18 +178,20 @@ pub fn up_to(ledger: &Ledger, names: &[&str]) -> BTreeSet<JobId> {
     seen
 }
 
-/// The names of the ancestors of a job in open flows. Deleted ones count, because their values stay.
-pub fn earlier_in_open_flows(ledger: &Ledger, job: JobId) -> Vec<String> {
-    let mut names = BTreeMap::new();
-    for (_, group) in ledger.open_flows() {
-        let mut earlier = BTreeSet::new();
-        for (number, member) in group.members.iter().enumerate().rev() {
-            if member.job == job || earlier.contains(&number) {
-                earlier.extend(member.after.iter().map(|edge| edge.step as usize));
-                names.insert(member.job, ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name));
-            }
+/// The names of the ancestors of a job in flows that are open or can be resumed. Deleted ones count, because their values stay.
+pub fn earlier_in_known_flows(ledger: &Ledger, job: JobId) -> Vec<String> {
+    let name = |member: &Member| ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name).to_owned();
+    let members = BTreeMap::from_iter(ledger.all_flows().flat_map(|flow| ancestors(flow, job)).map(|member| (member.job, member)));
+    members.into_values().map(name).collect()
+}
+
+/// By the edges that the flow began with.
+pub fn ancestors(flow: &Group, job: JobId) -> Vec<&Member> {
+    let mut earlier = BTreeSet::new();
+    for (number, member) in flow.members.iter().enumerate().rev() {
+        if member.job == job || earlier.contains(&number) {
+            earlier.extend(member.after.iter().map(|edge| edge.step as usize));
         }
     }
-    names.remove(&job);
-    names.into_values().map(str::to_owned).collect()
+    earlier.into_iter().filter_map(|number| flow.members.get(number)).map(Arc::as_ref).collect()
 }

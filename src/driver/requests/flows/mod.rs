@@ -90,7 +90,7 @@ impl FlowsApi for EngineHandle {
             Relation::Deleted(job) => ledger.deleted_links(job),
             Relation::Later(job) => names(&ledger, ledger.later_steps(job)),
             Relation::UpTo(jobs) => names(&ledger, flow::up_to(&ledger, jobs)),
-            Relation::EarlierInOpenFlows(job) => flow::earlier_in_open_flows(&ledger, job),
+            Relation::EarlierInKnownFlows(job) => flow::earlier_in_known_flows(&ledger, job),
         }
     }
 
@@ -105,8 +105,13 @@ impl FlowsApi for EngineHandle {
             return Err(FlowError::new("invalid_value", cause, "Use a name such as `warehouse` or `billing/database`").at("name").into());
         }
         let ledger = self.inner.shared.ledger();
-        if lock.is_some() && ledger.lock(&name).is_none() && ledger.settings_of(LOCK.name).count() >= LOCKS_MAX {
-            return Err(EngineError::Conflict(format!("there are already {LOCKS_MAX} locks, which is the limit. Delete some")));
+        if lock.is_some()
+            && ledger.lock(&name).is_none()
+            && !ledger.has_room_for(&name, LOCKS_MAX, ledger.settings_of(LOCK.name).map(|(name, _)| name))
+        {
+            return Err(EngineError::Conflict(format!(
+                "there are already {LOCKS_MAX} locks, and this folder has no reserve left. Delete some"
+            )));
         }
         let put = self.inner.put(LOCK, &name, lock.as_ref(), &requester)?;
         let audit = self.inner.audited(&requester, LOCK.writer.action(lock.is_some()), name.clone());

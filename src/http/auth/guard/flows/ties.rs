@@ -5,7 +5,7 @@
 use crate::auth::guard::checks::{EngineGuard, Outcome};
 use chrono_flow_engine::api::{Changed, JobChange, Relation};
 use chrono_flow_model::jobs::folder::split;
-use chrono_flow_model::{Job, JobSpec, Role};
+use chrono_flow_model::{Job, JobSpec, Permit};
 
 impl EngineGuard {
     /// Returns the result of a change that must not be written: it changes no field, but would bind a deleted link without the right.
@@ -17,7 +17,7 @@ impl EngineGuard {
             JobChange::PutByName { expected, spec } => (spec, None, Some(expected)),
             JobChange::Delete { .. } | JobChange::ForceDelete { .. } => return Ok(None),
         };
-        let is_free = self.caller.rights.everywhere() >= Some(Role::Editor);
+        let is_free = self.caller.rights.over_all().has(Permit::Edit);
         if is_free && names(spec).all(str::is_ascii) {
             return Ok(None);
         }
@@ -43,7 +43,7 @@ impl EngineGuard {
 
     fn check_ties(&self, spec: &JobSpec, old: Option<&Job>) -> Outcome<()> {
         let related = |relation: fn(_) -> Relation<'static>| old.map_or(Vec::new(), |old| self.related(relation(old.id)));
-        let need = |name: &str, field: &str| self.need(self.caller.rights.on_job(name), Role::Editor, &format!("`{name}` in `{field}`"));
+        let need = |name: &str, field: &str| self.need(self.caller.rights.over_job(name), Permit::Edit, &format!("`{name}` in `{field}`"));
         let folder = split(&spec.name).0;
         // After a move, all ties count as new.
         let kept = old.map(|old| &old.spec).filter(|old| split(&old.name).0 == folder);
@@ -58,7 +58,7 @@ impl EngineGuard {
         needs.try_for_each(|it| need(&it.job, "needs"))?;
         // A higher priority can starve the other users of a lock.
         let mut locks = spec.locks.iter().filter(|lock| kept.is_none_or(|old| !old.locks.contains(lock) || spec.priority > old.priority));
-        locks.try_for_each(|name| need(name, "locks"))?;
+        locks.try_for_each(|name| self.need(self.caller.rights.over_name(name), Permit::Edit, &format!("`{name}` in `locks`")))?;
         if !rebound.is_empty() {
             // An operator must not bind one either.
             need(&spec.name, "name")?;
@@ -66,18 +66,18 @@ impl EngineGuard {
 
         // A step reads the values of all its ancestors, and holds up their root. So do the steps after it.
         let earlier = self.related(Relation::UpTo(&parents));
-        self.need_on_all(&earlier, Role::Editor, "all earlier steps of the flow")?;
+        self.need_on_all(&earlier, Permit::Edit, "all earlier steps of the flow")?;
         if kept.is_none() || earlier.iter().any(|name| split(name).0 != folder) {
-            self.need_on_all(&related(Relation::Later), Role::Editor, "all later steps of the flow")?;
+            self.need_on_all(&related(Relation::Later), Permit::Edit, "all later steps of the flow")?;
         }
         if kept.is_none() {
-            self.need_on_all(&related(Relation::Dependants), Role::Editor, "all jobs that name this one in `needs`")?;
+            self.need_on_all(&related(Relation::Dependants), Permit::Edit, "all jobs that name this one in `needs`")?;
         }
         if spec.parameters.keys().any(|name| kept.is_none_or(|old| !old.parameters.contains_key(name))) {
             let parents: Vec<&str> = spec.after.iter().map(|edge| &*edge.job).collect();
             parents.iter().try_for_each(|name| need(name, "after"))?;
-            let writers = [self.related(Relation::UpTo(&parents)), related(Relation::EarlierInOpenFlows)].concat();
-            self.need_on_all(&writers, Role::Editor, "all earlier steps that could fill a new parameter")?;
+            let writers = [self.related(Relation::UpTo(&parents)), related(Relation::EarlierInKnownFlows)].concat();
+            self.need_on_all(&writers, Permit::Edit, "all earlier steps that could fill a new parameter")?;
         }
         Ok(())
     }
