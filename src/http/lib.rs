@@ -43,7 +43,7 @@ mod settings;
 mod site;
 mod why;
 
-use chrono_flow_model::Role;
+use chrono_flow_model::{Permit, Role};
 
 pub use router::prefix::site;
 pub use server::Server;
@@ -51,5 +51,5 @@ pub use settings::*;
 
 /// All routes and pages: method, path, and the required role.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str, Option<Role>)> {
-    routes::find::all().map(|route| (route.method, route.pattern, route.role))
+    routes::find::all().map(|route| (route.method, route.pattern, route.permit.map(Permit::role)))
 }

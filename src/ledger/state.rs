@@ -11,11 +11,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::settings::{ACCESS, DRAINED, FOLDER, Setting, TOKEN};
+use chrono_flow_model::settings::{DRAINED, FOLDER, Setting};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
-    AccessRule, ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token,
-    Trigger, UnixMs, WorkerId,
+    ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
 };
 
 use super::audit::AuditLog;
@@ -27,6 +26,7 @@ use super::maps::{SettingKey, Tree};
 use super::messages::NotificationState;
 use super::occurrences::WorkState;
 use super::packed::PackedJob;
+use super::teams::Teams;
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
 pub type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
@@ -94,6 +94,7 @@ pub struct Ledger {
     pub(super) calendars: Calendars,
     pub(super) past: PastState,
     pub(super) work: WorkState,
+    pub(super) teams: Teams,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
@@ -296,24 +297,12 @@ impl Ledger {
     /// The paths of the folders with settings.
     #[doc(hidden)]
     pub fn folder_paths(&self) -> impl Iterator<Item = &str> {
-        self.settings_of(FOLDER.name).map(|(path, _)| path)
+        self.settings_of(FOLDER.name).map(|(path, _)| path).chain(self.teams.jobs.keys().map(|path| &**path))
     }
     /// Folders with settings, by path.
     pub fn folders(&self) -> impl Iterator<Item = (&str, Folder)> {
         // If a later version wrote the settings and this one can't read them, they have no effect here.
         self.settings_of(FOLDER.name).map(|(path, value)| (path, serde_json::from_str(value).unwrap_or_default()))
-    }
-    /// A token. None if a later version wrote it and this one can't read it, so it gives no access.
-    pub fn token(&self, id: &str) -> Option<Token> {
-        self.value(TOKEN, id)
-    }
-    /// All tokens, by id.
-    pub fn tokens(&self) -> impl Iterator<Item = (&str, Token)> {
-        self.settings_of(TOKEN.name).filter_map(|(id, value)| Some((id, serde_json::from_str(value).ok()?)))
-    }
-    /// All access rules, by name. Leaves out rules of a later version that this one can't read, so they grant nothing.
-    pub fn access_rules(&self) -> impl Iterator<Item = AccessRule> {
-        self.settings_of(ACCESS.name).filter_map(|(_, value)| serde_json::from_str(value).ok())
     }
     /// The pause that applies to a job with this name. Of several, the one that ends last.
     pub fn paused_by(&self, name: &str) -> Option<PausedBy> {

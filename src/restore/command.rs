@@ -82,8 +82,7 @@ fn show_credentials(screen: &Screen, backup: &Verified, is_left_out: bool) -> Re
     let all = &backup.credentials;
     let tokens = all.tokens.iter().map(|(id, token)| {
         let kind = if token.is_session() { "session" } else { "token" };
-        let roles =
-            token.grants.iter().map(|grant| format!("{} on {}", grant.role.name(), grant.folder.as_deref().unwrap_or("everything")));
+        let roles = token.grants.iter().map(ToString::to_string);
         vec![token.name.to_string(), format!("{kind} {id}"), listed(roles), screen.when(token.expires_at)]
     });
     let invitations = all.invitations.iter().filter(|invitation| invitation.uses_left > 0).map(|invitation| {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::text::alike::{folded, same};
 use chrono_flow_model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
 
@@ -15,7 +16,7 @@ pub struct JobFilter {
     pub labels: Vec<(String, Option<String>)>,
     /// Only jobs in this folder and below.
     pub folder: Option<String>,
-    /// Only jobs in one of these folders, because the user may not see others. Only the ledger can use this filter.
+    /// Only jobs in `Rights::folders`, because the user may not see others. Only the ledger can use this filter.
     pub within: Option<Vec<String>>,
 }
 
@@ -30,7 +31,7 @@ impl JobFilter {
     pub fn matcher(&self) -> impl Fn(&str, bool) -> bool {
         let text = self.name.as_deref().map(folded);
         move |name, is_enabled| {
-            self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
+            self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| covers(folder, name)))
                 && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
                 && text.as_ref().is_none_or(|text| contains(name, text))
                 && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)

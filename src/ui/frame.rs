@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use chrono_flow_model::{Role, UnixMs};
+use chrono_flow_model::{Permit, Permits, Role, UnixMs};
 
 use super::harmless::harmless;
 use super::time::Clock;
@@ -20,8 +20,12 @@ pub struct Frame<'a> {
     pub clock: &'a Clock,
     /// The version of the assets, so that browsers can cache them.
     pub version: &'a str,
-    /// The reader's role here. Actions that need a higher one are hidden (`data-role` in `styles/base.css`).
+    /// The reader's highest role here.
     pub role: Option<Role>,
+    /// The reader's permits here. Actions that need others are hidden (`data-may` in `styles/base.css`).
+    pub may: Permits,
+    /// The reader's permits on anything. They decide about the navigation.
+    pub may_somewhere: Permits,
     /// Whether the role applies to everything, not only to some folders.
     pub sees_all: bool,
     /// The name of the user.
@@ -32,18 +36,24 @@ pub struct Frame<'a> {
     pub hold: Option<UnixMs>,
 }
 
-const PAGES: &[(&str, &str)] = &[
-    ("", "Overview"),
-    ("jobs", "Jobs"),
-    ("runs", "Runs"),
-    ("locks", "Locks"),
-    ("calendars", "Calendars"),
-    ("plan", "Plan"),
-    ("why", "Why?"),
-    ("cluster", "Cluster"),
+const PAGES: &[(&str, &str, Permit)] = &[
+    ("", "Overview", Permit::See),
+    ("jobs", "Jobs", Permit::See),
+    ("runs", "Runs", Permit::See),
+    ("locks", "Locks", Permit::Inspect),
+    ("calendars", "Calendars", Permit::Inspect),
+    ("plan", "Plan", Permit::Inspect),
+    ("why", "Why?", Permit::See),
+    ("cluster", "Cluster", Permit::Inspect),
 ];
 
-const SETTINGS: &[(&str, &str)] = &[("targets", "Notifications"), ("access", "Access"), ("tokens", "Tokens"), ("audit", "Audit")];
+const SETTINGS: &[(&str, &str, Permit)] = &[
+    ("targets", "Notifications", Permit::Manage),
+    ("secrets", "Secrets", Permit::Edit),
+    ("access", "Access", Permit::Administer),
+    ("tokens", "Tokens", Permit::Manage),
+    ("audit", "Audit", Permit::Manage),
+];
 const THEMES: &[(&str, &str)] = &[("", "Match the system"), ("light", "Light"), ("dark", "Dark")];
 const ZONES: &[(&str, &str)] =
     &[("browser", "This browser’s zone"), ("UTC", "UTC"), ("", "The server’s zone"), ("job", "Each job’s zone, on its pages")];
@@ -62,13 +72,13 @@ pub fn document(frame: &Frame, main: &Markup) -> Markup {
                 link rel="stylesheet" href={ "/ui/assets/" (version) "/app.css" };
                 script type="module" src={ "/ui/assets/" (version) "/app.js" } {}
             }
-            body data-role=[role.map(Role::name)] {
+            body data-role=[role.map(Role::name)] data-may=(Vec::from_iter(frame.may.roles().map(Role::name)).join(" ")) {
                 (PreEscaped(SYMBOLS))
                 a.jump href="#main" { "Skip to the content" }
                 header.top {
                     a.brand href="/ui/" { (icon("logo")) "Chrono-Flow" }
                     nav aria-label="Pages" {
-                        @for (path, name) in PAGES.iter().filter(|(path, _)| *path != "plan" || sees_all) {
+                        @for (path, name, _) in PAGES.iter().filter(|(path, _, needed)| frame.may_somewhere.has(*needed) && (*path != "plan" || sees_all)) {
                             a href={ "/ui/" (path) } aria-current=[(*path == page).then_some("page")] { (name) }
                         }
                     }
@@ -121,13 +131,13 @@ fn zones(frame: &Frame) -> Markup {
 }
 
 fn settings(frame: &Frame) -> Markup {
-    let pages = if frame.role == Some(Role::Admin) { SETTINGS } else { &[] };
+    let pages = Vec::from_iter(SETTINGS.iter().filter(|(.., needed)| frame.may_somewhere.has(*needed)));
     html! {
         details.menu.settings {
-            summary aria-current=[pages.iter().any(|(path, _)| *path == frame.page).then_some("true")] { span { "Settings" } }
+            summary aria-current=[pages.iter().any(|(path, ..)| *path == frame.page).then_some("true")] { span { "Settings" } }
             form method="post" action="/ui/theme" {
                 div {
-                    @for (path, name) in pages { a href={ "/ui/" (path) } aria-current=[(*path == frame.page).then_some("page")] { (name) } }
+                    @for (path, name, _) in pages { a href={ "/ui/" (path) } aria-current=[(*path == frame.page).then_some("page")] { (name) } }
                     p { "Theme" }
                     @for (value, text) in THEMES {
                         button name="theme" value=(value) aria-pressed=(*value == frame.theme.unwrap_or_default()) { (text) }

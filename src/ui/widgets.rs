@@ -167,6 +167,11 @@ pub fn calendar_link(name: &str) -> String {
     format!("/ui/calendars?calendar={}", query_value(name))
 }
 
+/// A link to a page that runners can't open. They see only the name.
+pub fn for_viewers(name: impl maud::Render, link: &Markup) -> Markup {
+    html! { span data-unlinked=(name) { (link) } }
+}
+
 pub fn lock_link(name: &str) -> String {
     format!("/ui/locks?lock={}", query_value(name))
 }

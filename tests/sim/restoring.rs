@@ -104,6 +104,7 @@ fn token() -> Token {
         session_of: None,
         subject: None,
         makers: None,
+        sponsors: Vec::new(),
     }
 }
 

@@ -43,13 +43,19 @@ impl Setup {
 
     /// Acts as a browser. Returns the name of the person and the number of visits at the provider, or the page with the refusal.
     fn sign_in(&self) -> Result<(String, usize), String> {
+        let (session, visits) = self.session()?;
+        let who = self.server.api().call("GET", "/whoami", &[PASSED_ON, ("cookie", &session)], None).expect(200);
+        Ok((who["name"].as_str().unwrap().to_owned(), visits))
+    }
+
+    /// Like `sign_in`, with the cookie in place of the name.
+    fn session(&self) -> Result<(String, usize), String> {
         let (api, origin) = (self.server.api(), format!("http://{}", self.server.address()));
         let headers = [PASSED_ON, ("origin", &origin), ("content-type", "application/x-www-form-urlencoded")];
         let mut page = api.form("/ui/sign-in/provider", &headers, "x=y");
         for visits in 0..4 {
             if let Some(session) = cookie(&page, "cflow") {
-                let who = api.call("GET", "/whoami", &[PASSED_ON, ("cookie", &session)], None).expect(200);
-                return Ok((who["name"].as_str().unwrap().to_owned(), visits));
+                return Ok((session, visits));
             }
             let Some(attempt) = cookie(&page, "cflow-sign-in") else { return Err(page.text) };
             let query = self.provider.visit(page.header("refresh").expect("the page leads on"));
@@ -191,4 +197,51 @@ fn a_provider_with_tls_is_reached_through_the_proxy() {
     let refusal = call_as_pod(&server, &cluster.url, "shop").text;
     assert!(refusal.contains("the proxy in `https_proxy`"), "{refusal}");
     assert_eq!(format!("https://{}", proxy.requests()[0].target), cluster.url);
+}
+
+#[test]
+fn the_tokens_of_a_person_end_for_good_with_the_right_of_that_owner() {
+    let member = |group: &str| Profile { userinfo: json!({"sub": "7", "groups": [group]}), ..okta() };
+    let setup = Setup::new(member("ops"), &[], json!({"person": ALICE}));
+    let api = setup.server.api();
+    let origin = format!("http://{}", setup.server.address());
+    let rule = |group: &str, role: &str, folder: &str| {
+        let rule = json!({"group": group, "grants": [{"role": role, "folder": folder}]});
+        api.call("PUT", "/access/owners", &[], Some(&rule.to_string())).expect(200);
+    };
+    let give = |caller: (&str, &str)| {
+        let body = json!({"name": "n", "grants": [{"role": "owner", "folder": "a/b"}], "expires_at": crate::api::instant(crate::wait::now_ms() + 400 * 86_400_000)}).to_string();
+        let made = api.call("POST", "/tokens", &[PASSED_ON, ("origin", &origin), caller], Some(&body)).expect(201);
+        assert_eq!(made["warning_details"][0]["code"], "expiry_capped");
+        format!("Bearer {}", made["token"].as_str().unwrap())
+    };
+    let delete = |path: &str| drop(api.call("DELETE", path, &[], None).expect(204));
+    let changes: [(&dyn Fn(), u16); 8] = [
+        (&|| rule("ops", "owner", "a/b"), 200),
+        (&|| drop(setup.session().unwrap()), 200),
+        (&|| rule("ops", "owner", "a/b/c"), 401),
+        (&|| rule("ops", "editor", "a"), 401),
+        (&|| rule("others", "owner", "a"), 401),
+        (&|| delete("/access/owners"), 401),
+        (&|| delete(&format!("/sessions/{ALICE}")), 401),
+        (
+            &|| {
+                setup.provider.set(member("others"));
+                setup.session().unwrap();
+            },
+            401,
+        ),
+    ];
+    rule("ops", "owner", "a");
+    for (number, (change, status)) in changes.into_iter().enumerate() {
+        let first = give(("cookie", &setup.session().unwrap().0));
+        let second = give(("authorization", &first));
+        change();
+        rule("ops", "owner", "a");
+        assert_eq!(
+            [first, second].map(|token| api.call("GET", "/jobs", &[("authorization", &token)], None).status),
+            [status; 2],
+            "{number}"
+        );
+    }
 }

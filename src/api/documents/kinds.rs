@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use crate::views::calendars::CalendarView;
 use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
+use crate::views::jobs::folders::FolderSettings;
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;
 use chrono_flow_model::form::shorten;
@@ -20,7 +21,7 @@ use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
 use chrono_flow_model::settings::{Document, of_users};
 use chrono_flow_model::{
     AccessRule, Announcements, Calendar, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Marks, Misfit, Notify,
-    Target, TargetKind, UnixMs, form,
+    Policy, Target, TargetKind, UnixMs, form,
 };
 
 use super::calendars::Calendars;
@@ -40,6 +41,7 @@ pub const AFTER: &str = field!(JobSpec, after);
 pub const NEEDS: &str = field!(JobSpec, needs);
 pub const LOCKS: &str = field!(JobSpec, locks);
 pub const DELETED_LINKS: &str = field!(JobSummary, deleted_links);
+pub const POLICY: &str = field!(FolderSettings, policy);
 /// The path of the reminder in a setting.
 pub const NOTIFY: &str = field!(Folder, notify);
 const REMINDER: &str = field!(Notify, remind_after_s);
@@ -173,7 +175,7 @@ fn describe(document: Document) -> Kind {
             item: "/folders/",
             given: &fields!(FolderInfo, jobs, is_paused_by_hand),
             schema: || {
-                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<FolderSettings>);
                 &SCHEMA
             },
             settle: settle_folder,
@@ -294,7 +296,9 @@ impl Kind {
     /// The fields that users can set: without the name, and without those that the server adds.
     pub fn fields(&self, thing: &Map<String, Value>) -> Map<String, Value> {
         let is_own = |name: &str| name != self.key && name != self.listed_as && !self.given.contains(&name);
-        thing.iter().filter(|(name, _)| is_own(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
+        let mut fields = Map::from_iter(thing.iter().filter(|(name, _)| is_own(name)).map(|(name, value)| (name.clone(), value.clone())));
+        fields.get_mut(field!(AccessRule, grants)).into_iter().for_each(settings::name_granted_jobs);
+        fields
     }
 
     /// The document for an object: its name, and the fields that differ from the defaults. None for a setting without such fields.
@@ -351,15 +355,16 @@ fn settle_target(name: &str, mut fields: Map<String, Value>, there: &Value, _: &
     if there[kind] == TargetKind::Webhook.name() && fields.get(kind) == there.get(kind) {
         fields.entry(key).or_insert_with(|| there[key].clone());
     }
-    write(&settings::target(name, read(fields, Kind::of_key("target").schema())?)?)
+    let target: Target = read(fields, Kind::of_key("target").schema())?;
+    write(&settings::target(name, target.with_owner_of(serde_json::from_value(there.clone()).ok().as_ref()))?)
 }
 
-/// Removes a pause that has ended.
+/// Removes a pause that has ended. A missing policy becomes one without limits, so that a plan shows each limit by itself.
 fn settle_folder(path: &str, fields: Map<String, Value>, _: &Value, world: &World) -> Result<Value, Wrong> {
     settings::folder_path(path, "folder")?;
-    let mut folder: Folder = read(fields, Kind::of_key("folder").schema())?;
+    let FolderSettings { mut folder, policy } = read(fields, Kind::of_key("folder").schema())?;
     folder.pause = folder.pause.filter(|pause| pause.until.is_none_or(|until| until > world.now));
-    write(&folder)
+    write(&FolderSettings { folder, policy: policy.or(Some(Policy::default())) })
 }
 
 fn settle_job(name: &str, mut fields: Map<String, Value>, there: &Value, world: &World) -> Result<Value, Wrong> {

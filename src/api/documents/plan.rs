@@ -14,12 +14,12 @@ use chrono_flow_model::input::fields::{self, Relative};
 use chrono_flow_model::input::times::{self, Lasts};
 use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, Place};
 use chrono_flow_model::text::alike::composed;
-use chrono_flow_model::{Code, Folder, JobId, JobSpec, Marks, Notify, Revision, UnixMs, Warning, form, limits};
+use chrono_flow_model::{AccessRule, Code, Folder, Grant, JobId, JobSpec, Marks, Notify, Policy, Revision, UnixMs, Warning, form, limits};
 
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
 use super::fields::{cut, size};
-use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, World, Wrong};
+use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, POLICY, World, Wrong};
 use super::names::{Names, There, lies_in_any_form, linked_jobs};
 
 /// The longest name in a message. Valid names are shorter.
@@ -82,8 +82,8 @@ pub struct Changes {
     pub accepted: Vec<Accepted>,
     /// Jobs with `at` in the past.
     pub over: Vec<String>,
-    /// Folders that should be paused, but have an invalid document.
-    pub unpaused: Vec<String>,
+    /// Folders with an invalid document, and the [`safeguard`] that each lacks.
+    pub unguarded: Vec<(String, &'static str)>,
     /// The steps of unchanged jobs that `ties::arrange` may have to save again.
     pub spare: Vec<Step>,
     /// The errors about objects that can't be pruned.
@@ -156,6 +156,9 @@ impl Changes {
             let remedy = "To end the pause, use `chrono-flow folder resume`, or write `pause: null`.";
             warnings.push(Code::PauseKept.warn("It stays paused, because somebody has paused it by hand.", remedy));
         }
+        if let Some(policy) = there.get(POLICY) {
+            fields.entry(POLICY).or_insert_with(|| policy.clone());
+        }
         let at = fields.get(AT).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
         if read.is_ok() && kind.is_job() && at.is_some_and(|at| at <= world.now) {
             let has_times = [AT, AFTER, field!(JobSpec, schedule)].iter().any(|name| !there[name].is_null());
@@ -172,7 +175,7 @@ impl Changes {
         let whole = match read.and_then(|()| kind.settle(name, &fields, there, world)) {
             Ok(whole) => whole,
             Err(wrong) => {
-                self.unpaused.extend(begins_pause(&fields, there).then(|| name.to_owned()));
+                self.unguarded.extend(safeguard(&fields, there).map(|lack| (name.to_owned(), lack)));
                 return self.wrong.push((document.place_of(&wrong.path), about(&wrong.why)));
             }
         };
@@ -218,6 +221,10 @@ impl Changes {
         for name in NEWER_RULES.into_iter().filter(|name| kind.is_setting && !there[NOTIFY][name].is_null()) {
             fields.entry(NOTIFY).or_insert(Value::Null)[name] = whole[NOTIFY][name].clone();
         }
+        // A request without `policy` leaves it, and needs no admin.
+        if !changes.iter().any(|change| change.path.starts_with(POLICY)) {
+            fields.shift_remove(POLICY);
+        }
         let steps = if is_unchanged { &mut self.spare } else { &mut self.steps };
         steps.push(Step {
             action: if is_new { Action::Create } else { Action::Change },
@@ -250,14 +257,27 @@ fn normalize(kind: &Kind, document: &mut Map<String, Value>, world: &World) -> R
     fields::normalize(kind.schema(), document, &now)?.into_iter().map(judge).collect()
 }
 
-/// Whether these fields pause a folder that is not paused.
-pub fn begins_pause(fields: &Map<String, Value>, there: &Value) -> bool {
-    fields.get(PAUSE).is_some_and(|pause| !pause.is_null()) && there[PAUSE].is_null()
+/// The first pause or policy that these fields give a folder, in the words after "could not". Its jobs must not change without it.
+pub fn safeguard(fields: &Map<String, Value>, there: &Value) -> Option<&'static str> {
+    let begins = |field: &str| fields.get(field).is_some_and(|new| !new.is_null()) && there[field].is_null();
+    [(PAUSE, "be paused"), (POLICY, "get its policy")].into_iter().find(|(field, _)| begins(field)).map(|(_, words)| words)
+}
+
+/// The merge patch (RFC 7396) that turns one value into the other.
+fn merge_patch(old: &Value, new: &Value) -> Value {
+    match old.as_object().zip(new.as_object()) {
+        Some((before, after)) => before.keys().chain(after.keys()).map(|name| (name, merge_patch(&old[name], &new[name]))).collect(),
+        None => new.clone(),
+    }
 }
 
 impl Step {
     /// The rank of a change that only prepares a deletion.
     pub const BEFORE_DELETIONS: (usize, usize) = (usize::MAX, 0);
+
+    pub fn grants(&self) -> Vec<Grant> {
+        self.fields.get(field!(AccessRule, grants)).and_then(|grants| serde_json::from_value(grants.clone()).ok()).unwrap_or_default()
+    }
 
     fn delete(kind: &'static Kind, name: &str, there: &Arc<Value>) -> Step {
         Step {
@@ -284,6 +304,7 @@ impl Step {
             Action::Delete if self.kind.is_job() => 5,
             Action::Delete => 6,
             _ if self.changes.iter().any(|change| change.path.starts_with(PAUSE) && change.after.is_null()) => 3,
+            _ if self.grants().iter().any(|grant| grant.job.is_some()) => Kind::job().turn + 1,
             _ => self.kind.turn,
         }
     }
@@ -300,7 +321,13 @@ impl Step {
         }
         let (schema, notify) = (form::schema_of::<Notify>(), self.fields.get(NOTIFY).unwrap_or(&Value::Null));
         let notify: Map<String, Value> = form::properties(&schema).map(|(name, _)| (name.to_owned(), notify[name].clone())).collect();
-        Some(serde_json::json!({NOTIFY: notify}))
+        let policy = self.fields.get(POLICY).map(|policy| (POLICY, merge_patch(&self.there[POLICY], policy)));
+        Some([(NOTIFY, notify.into())].into_iter().chain(policy).collect())
+    }
+
+    /// The new policy of a folder. None if it stays.
+    pub fn policy(&self) -> Option<Policy> {
+        self.fields.get(POLICY).map(|policy| Policy::deserialize(policy).unwrap_or_default())
     }
 
     pub fn is_pruning(&self) -> bool {

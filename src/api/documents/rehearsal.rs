@@ -3,12 +3,13 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::views::jobs::folders::{PolicyInfo, Refusal};
 use chrono_flow_model::input::encoding::Text;
 use chrono_flow_model::input::tree::{self, BODY_VALUES_MAX};
-use chrono_flow_model::jobs::folder::{folders_of, is_path};
+use chrono_flow_model::jobs::folder::{common_folder, folders_of, is_path};
 use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
-use chrono_flow_model::{DeliveryState, Notify, Rights, Role, SpecText, Target, TargetKind, limits};
+use chrono_flow_model::{DeliveryState, Grant, Notify, Permit, Permits, Rights, SpecText, Target, TargetKind, limits};
 
 use super::kinds::{AFTER, CALENDAR, LOCK, LOCKS, NEEDS};
 use super::names::{There, names};
@@ -29,6 +30,7 @@ pub struct Rehearsal {
     pub rights: Option<Rights>,
     /// The targets that the caller sees.
     pub targets: Option<Targets>,
+    pub policies: Vec<PolicyInfo>,
     rules: usize,
     pub level: Option<u32>,
 }
@@ -36,7 +38,7 @@ pub struct Rehearsal {
 impl Rehearsal {
     pub fn new(caller: &str, there: &There) -> Rehearsal {
         let rules = there.keys().filter(|(key, _)| *key == "access").count();
-        Rehearsal { caller: caller.into(), rights: None, targets: None, rules, level: None }
+        Rehearsal { caller: caller.into(), rights: None, targets: None, policies: Vec::new(), rules, level: None }
     }
 
     /// Whether the checks of these steps need `targets`.
@@ -50,7 +52,28 @@ impl Rehearsal {
         if step.action == Action::Delete {
             return Ok(());
         }
-        check_size(step).and_then(|()| self.check_targets(step)).and_then(|()| self.check_level(step)).and_then(|()| self.store(step))
+        check_size(step).and_then(|()| self.check_targets(step)).and_then(|()| self.check_level(step))?;
+        self.count_under_policies(step).map_err(|Refusal { cause, advice }| format!("{cause}. {advice}"))?;
+        self.store(step)
+    }
+
+    fn count_under_policies(&mut self, step: &Step) -> Result<(), Refusal> {
+        if let Some(policy) = step.policy() {
+            self.policies.retain(|it| it.folder != step.name);
+            let jobs = step.there["jobs"].as_u64().unwrap_or(0);
+            self.policies.push(PolicyInfo { folder: step.name.clone(), policy, jobs, ..PolicyInfo::default() });
+        }
+        let covering = Vec::from_iter(self.policies.iter_mut().filter(|it| step.kind.is_job() && it.covers(&step.name)));
+        for it in &covering {
+            if let Some(max) = it.policy.jobs_max.filter(|max| step.creates_job() && it.jobs >= u64::from(*max)) {
+                return Err(Refusal::folder_full(&it.folder, max));
+            }
+            if let Some(max) = it.policy.priority_max.filter(|max| raised_priority(step) > Some(i64::from(*max))) {
+                return Err(Refusal::priority_too_high(&it.folder, max));
+            }
+        }
+        covering.into_iter().for_each(|it| it.jobs += u64::from(step.creates_job()));
+        Ok(())
     }
 
     fn check_rights(&self, step: &Step) -> Result<(), String> {
@@ -60,37 +83,52 @@ impl Rehearsal {
                 let folder = folders_of(name)
                     .next()
                     .map_or(format!("{} outside of all folders", step.kind.plural()), |path| format!("the folder `{path}`"));
-                self.need(|rights| rights.on_job(name), Role::Editor, &folder)?;
+                self.need(|rights| if step.kind.is_job() { rights.over_job(name) } else { rights.over_name(name) }, Permit::Edit, &folder)?;
                 self.check_ties(step)
             }
+            "folder" if step.policy().is_some() => self.need(Rights::over_all, Permit::Administer, "everything to change `policy`"),
             "folder" => {
                 let has_new_rule = notify(step.fields.get("notify")) != notify(step.there.get("notify"));
-                let needed = if has_new_rule { Role::Editor } else { Role::Operator };
-                self.need(|rights| rights.on_folder(name), needed, &format!("the folder `{name}`"))
+                let needed = if has_new_rule { Permit::Edit } else { Permit::Operate };
+                self.need(|rights| rights.over_folder(name), needed, &format!("the folder `{name}`"))
             }
-            _ => self.need(Rights::everywhere, Role::Admin, "everything"),
+            "target" if self.is_owner() => {
+                let folders = Target::deserialize(&step.fields).unwrap_or_default().folders;
+                let new = common_folder(&Vec::from_iter(folders.iter().map(Box::as_ref)));
+                let old = if step.there.is_null() { new } else { step.there["owner"].as_str() };
+                let (Some(old), Some(new)) = (old, new) else {
+                    return Err("an owner can only change its own targets, and they need `folders` within one of its folders".into());
+                };
+                [old, new]
+                    .iter()
+                    .try_for_each(|path| self.need(|rights| rights.over_folder(path), Permit::Manage, &format!("the folder `{path}`")))
+            }
+            _ => self.need(Rights::over_all, Permit::Administer, "everything"),
         }
+    }
+
+    fn is_owner(&self) -> bool {
+        self.rights.as_ref().is_some_and(|rights| rights.over_any().has(Permit::Manage) && !rights.over_all().has(Permit::Administer))
     }
 
     /// A new edge, need or lock takes the role `editor` on its other end.
     fn check_ties(&self, step: &Step) -> Result<(), String> {
-        let priority = |priority: Option<&Value>| priority.and_then(Value::as_i64).unwrap_or(0);
-        let is_raised = priority(step.fields.get("priority")) > priority(step.there.get("priority"));
+        let is_raised = raised_priority(step).is_some();
         for field in [AFTER, NEEDS, LOCKS] {
             let kept = step.there[field].as_array().filter(|_| !(field == LOCKS && is_raised));
             let ties = step.fields.get(field).and_then(Value::as_array).into_iter().flatten();
             let added: Value = ties.filter(|tie| !kept.is_some_and(|kept| kept.contains(tie))).cloned().collect();
             for name in names(Some(&added)) {
-                self.need(|rights| rights.on_job(&name), Role::Editor, &format!("`{name}` in `{field}`"))?;
+                self.need(|rights| rights.over_job(&name), Permit::Edit, &format!("`{name}` in `{field}`"))?;
             }
         }
         Ok(())
     }
 
-    fn need(&self, own: impl Fn(&Rights) -> Option<Role>, needed: Role, on: &str) -> Result<(), String> {
-        match self.rights.as_ref().is_none_or(|rights| own(rights) >= Some(needed)) {
+    fn need(&self, own: impl Fn(&Rights) -> Permits, needed: Permit, on: &str) -> Result<(), String> {
+        match self.rights.as_ref().is_none_or(|rights| own(rights).has(needed)) {
             true => Ok(()),
-            false => Err(format!("this needs the role `{}` on {on}, which {} does not have", needed.name(), self.caller)),
+            false => Err(format!("this needs {} on {on}, which {} does not have", needed.in_words(), self.caller)),
         }
     }
 
@@ -99,8 +137,8 @@ impl Rehearsal {
         for (namer, name) in added_targets(step) {
             let target = namer.choose(&name, targets)?;
             if target.kind == TargetKind::Job {
-                let own = |rights: &Rights| target.job.as_deref().and_then(|job| rights.on_job(job));
-                self.need(own, Role::Operator, &format!("the job that the target `{name}` starts"))?;
+                let own = |rights: &Rights| target.job.as_deref().map(|job| rights.over_job(job)).unwrap_or_default();
+                self.need(own, Permit::Operate, &format!("the job that the target `{name}` starts"))?;
             }
         }
         Ok(())
@@ -110,8 +148,10 @@ impl Rehearsal {
         let Some(has) = self.level.filter(|has| *has < chrono_flow_model::level::level_max()) else { return Ok(()) };
         let needs = match step.job() {
             Some(job) => SpecText::of(&job).map_or(1, |text| text.level()).max(if is_path(&job.name) { 1 } else { ODD_NAMES_LEVEL }),
+            None if step.policy().is_some() => chrono_flow_model::level::TEAMS,
             None if step.kind.key == LOCK => LOCKS_LEVEL,
             None if step.kind.key == CALENDAR => CALENDARS_LEVEL,
+            None if step.fields.contains_key("owner") || step.grants().iter().any(Grant::is_of_teams) => chrono_flow_model::level::TEAMS,
             None if step.fields.contains_key("folders") => LIMITS_LEVEL,
             None if notify(step.fields.get("notify")).field_of_level_7().is_some() => chrono_flow_model::level::OCCURRENCES,
             None => SETTINGS_LEVEL,
@@ -126,21 +166,26 @@ impl Rehearsal {
 
     fn store(&mut self, step: &Step) -> Result<(), String> {
         let full = |count: usize| Err(format!("there are already {count} {}, which is the limit", step.kind.plural()));
+        let is_owner = self.is_owner();
         match (step.kind.key, &mut self.targets) {
             ("access", _) if step.action == Action::Create && self.rules >= RULES_MAX => return full(RULES_MAX),
             ("access", _) if step.action == Action::Create => self.rules += 1,
             ("target", Some(targets)) => {
                 targets.retain(|(name, ..)| *name != step.name);
-                if targets.len() >= limits::TARGETS_MAX {
-                    return full(limits::TARGETS_MAX);
-                }
-                let target = Target::deserialize(&step.fields).ok();
-                targets.extend(target.map(|target| (step.name.clone(), target, DeliveryState::default())));
+                let Ok(mut target) = Target::deserialize(&step.fields) else { return Ok(()) };
+                target.owner = target.owner.or(target.folders.first().filter(|_| is_owner).cloned());
+                target.check_room(targets.iter().map(|(_, other, _)| other))?;
+                targets.push((step.name.clone(), target, DeliveryState::default()));
             }
             _ => {}
         }
         Ok(())
     }
+}
+
+fn raised_priority(step: &Step) -> Option<i64> {
+    let priority = |priority: Option<&Value>| priority.and_then(Value::as_i64).unwrap_or(0);
+    Some(priority(step.fields.get("priority"))).filter(|new| *new > priority(step.there.get("priority")))
 }
 
 fn notify(rule: Option<&Value>) -> Notify {

@@ -1,8 +1,12 @@
 //! Checks targets, rules and folders, and returns them in the form that the server stores. The API uses some of these checks too.
 
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::views::fields::field;
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::notifications::target::HIDDEN;
-use chrono_flow_model::{AccessRule, Announcements, EnvValue, Misfit, Role, Target, form, limits};
+use chrono_flow_model::{AccessRule, Announcements, EnvValue, Grant, Misfit, Permit, Reach, Role, Target, form, limits};
 
 /// Maximum number of access rules. Each request with an ID token checks all of them.
 pub const RULES_MAX: usize = 1_000;
@@ -30,10 +34,10 @@ pub fn check_lock_name(name: &str, field: &str) -> Result<(), Misfit> {
 pub fn target(name: &str, mut target: Target) -> Result<Target, Misfit> {
     check_target_name(name, "target")?;
     Target { url: stand_in(&target.url), key: stand_in(&target.key), ..target.clone() }.check()?;
-    for folder in &mut target.folders {
+    for folder in target.folders.iter_mut().chain(&mut target.owner) {
         *folder = folder_path(folder, "folders")?;
     }
-    Ok(target)
+    target.check_owner().map(|()| target)
 }
 
 pub fn announcements(all: Announcements) -> Result<Announcements, Misfit> {
@@ -48,13 +52,37 @@ pub fn access_rule(name: &str, mut rule: AccessRule) -> Result<AccessRule, Misfi
         return Err(Misfit::Missing { path: "group".into(), instead: " (or `person`, or `claims`)" });
     }
     for (index, grant) in rule.grants.iter_mut().enumerate() {
-        let (Some(folder), path) = (&grant.folder, format!("grants[{index}].folder")) else { continue };
-        if grant.role == Role::Admin {
-            return Err(Misfit::value(path, format!("`{folder}`"), "null, because the role `admin` is for everything"));
+        let path = format!("grants[{index}]");
+        check_grant(grant, &path)?;
+        if let Reach::Folder(folder) = grant.reach() {
+            grant.folder = Some(folder_path(folder, &format!("{path}.folder"))?);
         }
-        grant.folder = Some(folder_path(folder, &path)?);
     }
     Ok(rule)
+}
+
+/// Checks the fields of the grant at `path` that depend on each other.
+pub fn check_grant(grant: &Grant, path: &str) -> Result<(), Misfit> {
+    let refuse = |field: &str, found: &str, allowed: &str| Err(Misfit::value(format!("{path}.{field}"), format!("`{found}`"), allowed));
+    match (&grant.job, &grant.folder) {
+        (Some(_), _) if grant.role.permits().has(Permit::Manage) => {
+            refuse("role", grant.role.name(), "`runner`, `viewer`, `operator` or `editor` on one job")
+        }
+        (Some(_), Some(folder)) if grant.reach() == Reach::Nothing => refuse("folder", folder, "either `folder` or `job`"),
+        (None, Some(folder)) if grant.role == Role::Admin => refuse("folder", folder, "null, because the role `admin` is for everything"),
+        _ => Ok(()),
+    }
+}
+
+/// Gives the stored grants on jobs their names in place of their ids, which differ between servers.
+pub fn name_granted_jobs(grants: &mut Value) {
+    for value in grants.as_array_mut().into_iter().flatten() {
+        if let Ok(grant) = Grant::deserialize(&*value)
+            && let Reach::Job(_, name) = grant.reach()
+        {
+            *value = json!({field!(Grant, role): grant.role, field!(Grant, job): name});
+        }
+    }
 }
 
 /// The path of a folder without a slash at its end.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use chrono_flow_model::{Grant, Token, UnixMs, limits};
+use chrono_flow_model::{Grant, Sponsor, Token, UnixMs, limits};
 
 /// A new API token.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -16,7 +16,8 @@ pub struct NewToken {
     /// The roles of the token.
     #[schemars(length(min = 1, max = limits::GRANTS_MAX))]
     pub grants: Vec<Grant>,
-    /// When it expires. null: in 90 days. A token with the role `admin` expires no later than the token that creates it.
+    /// When it expires. null: in 90 days. A token with the role `admin`, or from an owner, expires no later than the token that
+    /// creates it.
     #[serde(default)]
     pub expires_at: Option<UnixMs>,
 }
@@ -40,6 +41,9 @@ pub struct TokenView<G = Grant> {
     #[serde(default)] // Release 2 does not send it.
     #[schemars(!default)]
     pub makers: Vec<Box<str>>,
+    /// For a token that an owner has created: the ids of tokens, the identity and the access rules with which it ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends_with: Vec<String>,
     /// For a browser session: the token that was used to sign in. The session ends with this token.
     pub session_of: Option<Box<str>>,
     /// For a browser session: the permanent id of the person at the identity provider (`sub`).
@@ -51,9 +55,10 @@ pub struct TokenView<G = Grant> {
 
 impl TokenView {
     pub fn new(id: String, token: Token) -> TokenView {
+        let ends_with = token.sponsors.iter().map(Sponsor::label).collect();
         let Token { name, grants, created_at, expires_at, made_by, session_of, subject, makers, .. } = token;
         let makers = makers.unwrap_or_default();
-        TokenView { id, name, grants, created_at, expires_at, made_by, makers, session_of, subject, token: None }
+        TokenView { id, name, grants, created_at, expires_at, made_by, makers, ends_with, session_of, subject, token: None }
     }
 }
 

@@ -10,8 +10,9 @@ use serde::de::IgnoredAny;
 use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_model::worker::WorkerRefusal;
 use chrono_flow_model::{
-    AccessRule, Cause, Date, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Reason, Repaired,
-    Role, Run, RunId, RunState, Target, TargetKind, Trigger, Trouble, UnixMs, Wait, WaitKind, WorkerId, WorkerInfo, WorkerState,
+    AccessRule, Cause, Date, FolderInfo, Grant, GrantedJob, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Policy,
+    Reason, Repaired, Role, Run, RunId, RunState, Target, TargetKind, Trigger, Trouble, UnixMs, Wait, WaitKind, WorkerId, WorkerInfo,
+    WorkerState,
 };
 
 use super::fields::fields;
@@ -109,6 +110,7 @@ summaries! {
         path: String,
         jobs: u64,
         pause: Option<Pause>,
+        policy: Option<Policy>,
         notify: NotifySummary,
     }
 
@@ -125,6 +127,7 @@ summaries! {
     GrantSummary of Grant {
         role: Open<Role>,
         folder: Option<String>,
+        job: Option<GrantedJob>,
     }
 
     AccessRuleSummary of AccessRule {

@@ -1,11 +1,12 @@
 //! The likely mistakes in grants and targets.
 
+use chrono_flow_model::text::shell::quoted;
 use chrono_flow_model::{Code, Target, TargetKind, Warning};
 
 /// For a folder that has no jobs, and the name of one.
 pub fn grant_on_job(folder: &str) -> Warning {
     let text = format!("`{folder}` is a job, and a role on the folder `{folder}` does not cover it.");
-    let remedy = format!("Give the role on the folder of the job, or move the job into a folder of its own, such as `{folder}/run`.");
+    let remedy = format!("Give the role on the job with `job` in place of `folder`, as in `--job {}`.", quoted(folder));
     Code::GrantOnJob.warn(text, remedy).at("grants")
 }
 

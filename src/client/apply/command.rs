@@ -17,10 +17,10 @@ use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::documents::turns::{self, Obstacles};
 use chrono_flow_api::documents::{review, ties};
 use chrono_flow_model::input::tree::{Document, Documents, Place};
-use chrono_flow_model::{Code, Rights, Role, Warning};
+use chrono_flow_model::{Code, Permit, Rights, Warning};
 use chrono_flow_platform::os::compat::Old;
 
-use super::existing::{add_effects, compare, default_time_zone, look_up, rehearsal, rights, sees_secrets};
+use super::existing::{add_effects, compare, default_time_zone, look_up, policies, rehearsal, rights, sees_secrets};
 use super::files;
 use super::send::{self, Hear};
 use super::summary::Summary;
@@ -41,6 +41,8 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
     let mut warnings = review::warnings::all(&documents, &plan, &there, recognised, screen.now);
     warnings.splice(..0, spare_shared(&mut plan.steps, &documents.read, rights(&who)));
+    let policies = policies(api, &plan.steps);
+    warnings.extend(review::warnings::under_policies(&plan.steps, &policies));
     add_effects(api, &mut plan, screen.now);
     ties::arrange(&mut plan, &there, documents.broken.is_empty());
     drop(progress);
@@ -54,6 +56,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let has_changes = !plan.steps.is_empty();
     if command.dry_run || command.all_or_nothing {
         let mut rehearsal = rehearsal(api, who, &plan.steps, &there, command.dry_run)?;
+        rehearsal.policies = policies;
         let mut rehearsed = Summary { is_dry_run: true, ..told.clone() };
         carry_out(screen, &mut plan, &mut rehearsed, |steps, hear| {
             (0..).zip(steps).for_each(|(index, step)| hear(index, rehearsal.take(step).map(|()| 0).map_err(Failure::Failed)));
@@ -91,7 +94,9 @@ fn show(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
 fn spare_shared(steps: &mut Vec<Step>, documents: &[Document], rights: Option<Rights>) -> Vec<(Place, Warning)> {
     let is_pruned = |step: &Step| step.action == Action::Delete && step.kind.is_shared();
     // A token that may only read is for finding differences.
-    let is_own = |name: &str| rights.as_ref().is_none_or(|rights| rights.on_job(name) >= rights.somewhere().min(Some(Role::Editor)));
+    let needed =
+        |rights: &Rights| [Permit::Edit, Permit::Operate].into_iter().find(|it| rights.over_any().has(*it)).unwrap_or(Permit::Inspect);
+    let is_own = |name: &str| rights.as_ref().is_none_or(|rights| rights.over_name(name).has(needed(rights)));
     steps.retain(|step| !is_pruned(step) || is_own(&step.name) && !Old::Prune.is_on());
     let warning = |kind: &Kind| {
         let mut names = steps.iter().filter(|step| is_pruned(step) && step.kind.key == kind.key).map(|step| step.name.clone()).peekable();
@@ -127,7 +132,7 @@ fn keep(steps: &mut Vec<Step>) {
 
 /// Passes the steps to `take`, turn by turn. A dry run goes the same way, so that it has the same result.
 fn carry_out(screen: &Screen, plan: &mut Changes, told: &mut Summary, mut take: impl FnMut(&[&Step], Hear)) {
-    let mut obstacles = Obstacles::new(plan.unpaused.clone());
+    let mut obstacles = Obstacles::new(plan.unguarded.clone());
     let mut has_deleted = false;
     for turn in turns::of(&mut plan.steps) {
         if turn[0].is_pruning() && !std::mem::replace(&mut has_deleted, true) && told.failed > 0 {

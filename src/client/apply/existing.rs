@@ -19,13 +19,14 @@ use chrono_flow_api::documents::ties::linked_jobs;
 use chrono_flow_api::views::calendars::{CalendarChanged, Exception};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::views::jobs::{Next, Preview};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{ClusterSummary, GrantSummary};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets};
 use chrono_flow_model::input::tree::Document;
-use chrono_flow_model::{Calendar, DeliveryState, Folder, Grant, JobId, JobSpec, Marks, Move, Rights, Role, SkipOrder, Target, UnixMs};
+use chrono_flow_model::{Calendar, DeliveryState, Folder, Grant, JobId, JobSpec, Marks, Move, Permit, Rights, SkipOrder, Target, UnixMs};
 
 /// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
 const LOOK_UPS_MAX: usize = 200;
@@ -80,8 +81,13 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
     let query: Vec<(&str, String)> = folder.map(|folder| ("folder", folder.to_owned())).into_iter().collect();
     if !kind.is_job() {
         let path = format!("{}{}", kind.list, folder.map(|folder| format!("?folder={}", encode(folder))).unwrap_or_default());
-        let with_origin = format!("{path}{}pause_origin=true", if folder.is_some() { '&' } else { '?' });
-        let things = match api.get(if kind.key == "folder" { &with_origin } else { &path }) {
+        let with = |parameters: &str| format!("{path}{}{parameters}", if folder.is_some() { '&' } else { '?' });
+        let whole = match kind.key {
+            "folder" => with("pause_origin=true&policy=true"),
+            "target" => with("owner=true"),
+            _ => path.clone(),
+        };
+        let things = match api.get(whole) {
             Err(older) if older.is("unknown_parameter") => api.get(path),
             answer => answer,
         };
@@ -126,6 +132,12 @@ fn marks(api: &Api, job_id: JobId, now: UnixMs) -> Result<Marks, Failure> {
     Ok(marks)
 }
 
+/// The policies that the caller sees, if the plan has a job. An older server has none. They only foretell what the server checks itself.
+pub fn policies(api: &Api, steps: &[Step]) -> Vec<PolicyInfo> {
+    let has_jobs = steps.iter().any(|step| step.kind.is_job() && step.name.contains('/'));
+    if has_jobs { api.get("/policies").and_then(|answer| answer.read()).unwrap_or_default() } else { Vec::new() }
+}
+
 /// If the server is older or refuses, the secrets count as changed.
 pub fn compare(api: &Api, question: &CompareSecrets) -> SameSecrets {
     let answer = api.call(&Ask::send("POST", "/notifications/compare", Some(json!(question))).repeatable());
@@ -149,12 +161,14 @@ pub fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Fa
 
 /// Whether the caller is an editor on all folders that it can see.
 pub fn sees_secrets(who: &WhoAmI<GrantSummary>) -> bool {
-    who.grants.iter().all(|grant| matches!(grant.role, Open::Known(role) if role >= Role::Editor))
+    who.grants.iter().all(|grant| matches!(grant.role, Open::Known(role) if role.permits().has(Permit::Edit)))
 }
 
 /// None if the caller has a role that this client does not know.
 pub fn rights(who: &WhoAmI<GrantSummary>) -> Option<Rights> {
-    let known = |grant: &GrantSummary| Some(Grant { role: grant.role.known()?, folder: grant.folder.as_deref().map(Into::into) });
+    let known = |grant: &GrantSummary| {
+        Some(Grant { role: grant.role.known()?, folder: grant.folder.as_deref().map(Into::into), job: grant.job.clone() })
+    };
     who.grants.iter().map(known).collect::<Option<_>>().map(Rights::of)
 }
 
@@ -166,7 +180,7 @@ pub fn rehearsal(api: &Api, who: WhoAmI<GrantSummary>, steps: &[Step], there: &T
     }
     rehearsal.rights = rights(&who);
     // Such a token is for finding differences, and another one applies them.
-    if is_dry_run && rehearsal.rights.take_if(|rights| rights.somewhere() == Some(Role::Viewer)).is_some() {
+    if is_dry_run && rehearsal.rights.take_if(|rights| !rights.over_any().has(Permit::Operate)).is_some() {
         note(format_args!("warning: {} may only read, so the server would refuse these changes", who.name));
     }
     if Rehearsal::needs_targets(steps) {

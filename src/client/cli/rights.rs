@@ -15,12 +15,16 @@ pub enum TokenCommand {
     Create {
         /// The name of the token, such as its user. The audit log shows it for each change.
         name: String,
-        /// viewer: sees jobs and runs; operator: also runs, cancels and pauses; editor: also writes jobs; admin: may do everything.
+        /// viewer: sees jobs and runs; operator: also runs, cancels and pauses; editor: also writes jobs; owner: also manages tokens and
+        /// targets; admin: may do everything; runner: only sees and starts jobs.
         #[arg(long, value_name = "ROLE", value_parser = role)]
         role: Role,
         /// Only in this folder and beneath it (repeatable).
         #[arg(long = "folder", value_name = "FOLDER")]
         folders: Vec<String>,
+        /// Only for the job with this name, until it moves to another folder or is deleted (repeatable).
+        #[arg(long = "job", value_name = "JOB")]
+        jobs: Vec<String>,
         /// When the token expires: `12h`, `30d` or RFC 3339. Default: in 90 days.
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
@@ -59,12 +63,16 @@ pub enum AccessCommand {
         /// The provider that signs the ID tokens. Default: the provider for signing in (--oidc-issuer).
         #[arg(long, value_name = "URL")]
         issuer: Option<String>,
-        /// viewer: sees jobs and runs; operator: also runs, cancels and pauses; editor: also writes jobs; admin: may do everything.
+        /// viewer: sees jobs and runs; operator: also runs, cancels and pauses; editor: also writes jobs; owner: also manages tokens and
+        /// targets; admin: may do everything; runner: only sees and starts jobs.
         #[arg(long, value_name = "ROLE", value_parser = role)]
         role: Option<Role>,
         /// Only in this folder and beneath it (repeatable).
         #[arg(long = "folder", value_name = "FOLDER", requires = "role")]
         folders: Vec<String>,
+        /// Only for the job with this name, until it moves to another folder or is deleted (repeatable).
+        #[arg(long = "job", value_name = "JOB", requires = "role")]
+        jobs: Vec<String>,
         /// A YAML or JSON file with the fields of the rule, or `-` for standard input.
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
@@ -77,7 +85,7 @@ pub enum AccessCommand {
 }
 
 fn role(text: &str) -> Result<Role, String> {
-    words::choose(text, Role::ALL, Role::name).ok_or("allowed: viewer, operator, editor, admin".into())
+    words::choose(text, Role::EVERY, Role::name).ok_or("allowed: viewer, operator, editor, admin, runner, owner".into())
 }
 
 #[derive(Subcommand, Debug)]

@@ -21,7 +21,7 @@ pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
             let row = |rule: AccessRuleSummary| vec![rule.name.clone(), about(&rule), tokens::grants(&rule.grants)];
             api.get("/access")?.show_table(screen, &["NAME", "WHO", "ROLES"], row)
         }
-        AccessCommand::Set { name, group, person, claims, issuer, role, folders, file } => {
+        AccessCommand::Set { name, group, person, claims, issuer, role, folders, jobs, file } => {
             let mut rule = file.map(|file| job_fields::read_file(&file)).transpose()?.unwrap_or_default();
             let texts = fields!(AccessRule, group, person, issuer).into_iter().zip([group, person, issuer]);
             rule.extend(texts.filter_map(|(field, text)| Some((field.to_owned(), json!(text?)))));
@@ -31,7 +31,7 @@ pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
                     Value::Object(claims.iter().map(|claim| pair(claim)).collect::<Result<Map<_, _>, _>>()?),
                 );
             }
-            rule.extend(role.map(|role| (field!(AccessRule, grants).to_owned(), json!(tokens::granted(role, &folders)))));
+            rule.extend(role.map(|role| (field!(AccessRule, grants).to_owned(), json!(tokens::granted(role, &folders, &jobs)))));
             rule.insert(field!(AccessRule, name).to_owned(), json!(name));
             let answer = api.call(&Ask::send("PUT", format!("/access/{}", encode(&name)), Some(Value::Object(rule))).repeatable())?;
             answer.warned().show(screen, |rule: AccessRuleSummary| {

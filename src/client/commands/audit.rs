@@ -113,7 +113,7 @@ fn missing(ledger: u64, from: u64, to: u64) -> String {
 
 fn verify(api: &Api, screen: &Screen) -> Outcome {
     let newest = api.get("/audit?limit=1")?;
-    let unknown = || Failure::Failed("the server's response does not name the newest record".into());
+    let unknown = || Failure::Failed("the server's response does not name the newest record. Only an admin can verify the audit".into());
     let mut chain = newest.header(NEWEST).and_then(Chain::begin).ok_or_else(unknown)?;
     let is_from_ledger = api.pages("/audit", &[], 0, |page| {
         page.read::<Vec<AuditRecord>>()?.iter().for_each(|record| chain.take(record));

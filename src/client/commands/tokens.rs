@@ -10,6 +10,7 @@ use crate::times;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::summaries::GrantSummary;
+use chrono_flow_model::rights::grant::place_in_words;
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{Grant, Role};
 
@@ -24,9 +25,9 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
             };
             api.get("/tokens")?.show_table(screen, &["ID", "NAME", "ROLES", "EXPIRES", "CREATED BY"], row)
         }
-        TokenCommand::Create { name, role, folders, expires } => {
+        TokenCommand::Create { name, role, folders, jobs, expires } => {
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
-            let wish = NewToken { name: name.into(), grants: granted(role, &folders), expires_at };
+            let wish = NewToken { name: name.into(), grants: granted(role, &folders, &jobs), expires_at };
             api.call(&Ask::send("POST", "/tokens", Some(json!(wish))))?.warned().show(screen, |token: Token| {
                 // The only text on standard output, so that scripts can use it.
                 screen.line(or_empty(token.token))?;
@@ -70,6 +71,7 @@ fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cas
         Err(failure) if failure.is("unknown_parameter") && !cascade => Vec::new(),
         answer => answer?.read()?,
     };
+    let (ending, made): (Vec<Token>, Vec<Token>) = made.into_iter().partition(|token| token.ends_with.iter().any(|it| it == key));
     let ids: Vec<String> = made.iter().map(|token| token.id.clone()).collect();
     let is_offered = !cascade && !made.is_empty();
     if is_offered {
@@ -83,7 +85,7 @@ fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cas
     if is_offered && !cascade {
         note(format_args!("They still work. To revoke them: chrono-flow token revoke --cascade {}", ids.join(" ")));
     }
-    let revoked = if cascade { ids } else { Vec::new() };
+    let revoked = Vec::from_iter(ending.into_iter().map(|token| token.id).chain(ids.into_iter().filter(|_| cascade)));
     if !screen.is_json() {
         screen.line(done)?;
         revoked.iter().try_for_each(|id| screen.line(format_args!("token {id} is revoked")))?;
@@ -120,13 +122,14 @@ pub fn whoami(api: &Api, screen: &Screen) -> Outcome {
     })
 }
 
-/// The role on each of these folders, or on everything.
-pub fn granted(role: Role, folders: &[String]) -> Vec<Grant> {
-    let on = |folder: Option<&str>| Grant { role, folder: folder.map(Into::into) };
-    if folders.is_empty() { vec![on(None)] } else { folders.iter().map(|folder| on(Some(folder))).collect() }
+/// The role on each of these folders and jobs, or on everything.
+pub fn granted(role: Role, folders: &[String], jobs: &[String]) -> Vec<Grant> {
+    let on_folders = folders.iter().map(|folder| Grant::on_folder(role, Some(folder)));
+    let grants = Vec::from_iter(on_folders.chain(jobs.iter().map(|job| Grant::on_job_named(role, job))));
+    if grants.is_empty() { vec![Grant::on_folder(role, None)] } else { grants }
 }
 
 /// For example `editor on billing, viewer on everything`.
 pub fn grants(grants: &[GrantSummary]) -> String {
-    listed(grants.iter().map(|grant| format!("{} on {}", grant.role, grant.folder.as_deref().unwrap_or("everything"))))
+    listed(grants.iter().map(|grant| format!("{} on {}", grant.role, place_in_words(grant.folder.as_deref()))))
 }

@@ -135,7 +135,10 @@ async fn heartbeat(inner: &EngineState) -> bool {
     // If nothing can run, the monitor should raise its alarm.
     let decides = || !inner.cluster_info().troubles.iter().any(|trouble| trouble.stops_runs());
     let Some(url) = ledger.announcements().heartbeat_url.filter(|_| decides()) else { return false };
-    let why = inner.mailer.call(&url).await.err().map(|failure| failure.to_string());
+    let why = match inner.open_for(&chrono_flow_model::Target::default(), &url).await {
+        Ok(url) => inner.mailer.call(&url).await.err().map(|failure| failure.to_string()),
+        Err(why) => Some(why),
+    };
     if let Some(why) = &why {
         log::warn!("can't call `heartbeat_url`: {why}");
     }

@@ -60,7 +60,7 @@ impl EngineState {
         };
         let letter = self.letter(&ledger, &message, &target).await;
         if target.kind != TargetKind::Job {
-            return self.mailer.attempt(&target, &letter, progress, self.clock.wall()).await;
+            return self.attempt_delivery(&target, &letter, progress).await;
         }
         let requester = Requester { author: actor::of_target(name), address: "notification".into(), key: None };
         let run = self.trigger_for(&target, &letter, &requester, &cause(&message)).await?;

@@ -88,7 +88,10 @@ struct Secrets {
 impl Mailer {
     pub fn new(settings: Settings) -> Mailer {
         let allowed = if settings.allows_private { Allowed::PublicAndPrivate } else { Allowed::Public };
-        let dialer = Dialer::new(CONNECT_MAX).allowing(allowed);
+        Mailer::over(settings, Dialer::new(CONNECT_MAX).allowing(allowed))
+    }
+
+    fn over(settings: Settings, dialer: Dialer) -> Mailer {
         Mailer { settings, client: Client::new(dialer.clone()), dialer }
     }
 
@@ -121,6 +124,14 @@ impl Mailer {
         progress: &mut Progress,
         now: UnixMs,
     ) -> Result<Delivered, Setback> {
+        // An owner gets neither the files nor the private network of the controller.
+        let limited = target.owner.as_ref().map(|_| {
+            Mailer::over(Settings { secrets_dir: None, ..self.settings.clone() }, self.dialer.clone().allowing(Allowed::OnlyPublic))
+        });
+        limited.as_ref().unwrap_or(self).deliver(target, letter, progress, now).await
+    }
+
+    async fn deliver(&self, target: &Target, letter: &Letter, progress: &mut Progress, now: UnixMs) -> Result<Delivered, Setback> {
         let read = Secrets { url: self.read_url(target.url.as_ref()).await?, key: self.read(target.key.as_ref()).await? };
         let mut result = self.transmit(target, &read, letter, progress, now).await;
         let blame = result.as_ref().err().map(|setback| setback.blame);

@@ -12,8 +12,8 @@ use uuid::Uuid;
 use chrono_flow_engine::api::{EngineError, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::occurrences::history::{Family, needs_parts};
+use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, Scan};
 
@@ -56,7 +56,7 @@ impl Source {
 }
 
 fn shows(query: &OccurrenceQuery, ledger: &Ledger, job: JobId) -> bool {
-    let is_in = |folder: &String| ledger.packed_job(job).is_some_and(|job| lies_in(job.head().name, folder));
+    let is_in = |folder: &String| ledger.packed_job(job).is_some_and(|job| covers(folder, job.head().name));
     query.job.is_none_or(|wanted| wanted == job)
         && query.folder.iter().all(is_in)
         && query.within.as_ref().is_none_or(|folders| folders.iter().any(is_in))

@@ -15,11 +15,12 @@ use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_engine::query::target_health;
 use chrono_flow_ledger::{Command, Ledger, Request};
 use chrono_flow_model::jobs::namer::{self, Namer};
-use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::level::{OCCURRENCES, TEAMS};
 use chrono_flow_model::notifications::health::{Condition, Health};
 use chrono_flow_model::notifications::target;
+use chrono_flow_model::rights::audit_object::of_owner;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, HEALTH, TARGET};
-use chrono_flow_model::{Deadline, JobId, Notify, Target, TargetKind, limits};
+use chrono_flow_model::{Deadline, JobId, Notify, Target, TargetKind};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between checks for names that reach no target. If a check takes long, the pause is this many times longer, up to a limit.
@@ -86,7 +87,7 @@ impl NotificationsApi for EngineHandle {
         let sending = async {
             match target.kind {
                 TargetKind::Job => self.inner.trigger_for(&target, &letter, &requester, "a test").await.map(|_| Delivered::Fully),
-                _ => self.inner.mailer.attempt(&target, &letter, &mut Progress::default(), self.inner.clock.wall()).await,
+                _ => self.inner.attempt_delivery(&target, &letter, &mut Progress::default()).await,
             }
         };
         let late = |_| Err(Setback::away(format!("no response within {} s", TEST_MAX.as_secs())));
@@ -101,7 +102,7 @@ impl NotificationsApi for EngineHandle {
         {
             log::warn!("can't record the test of the target `{name}`: {error}");
         }
-        self.inner.note_done(&requester, "test_target", name.to_owned()).await;
+        self.inner.note_done(&requester, "test_target", of_owner(name, target.owner.as_deref())).await;
         let what = if condition == Condition::Partial { "has accepted the message only in part" } else { "has not accepted the message" };
         why.map_or(Ok(()), |why| Err(EngineError::Conflict(format!("the target `{name}` {what}: {why}"))))
     }
@@ -115,7 +116,7 @@ impl EngineState {
     }
 
     /// Refuses a field of a setting that an older controller would ignore.
-    async fn need_level(&self, field: &str, needs: u32) -> Result<(), EngineError> {
+    pub(super) async fn need_level(&self, field: &str, needs: u32) -> Result<(), EngineError> {
         let until = Instant::now() + LEVEL_WAIT;
         while self.shared.current().level() < needs {
             if Instant::now() >= until {
@@ -135,9 +136,17 @@ impl EngineState {
 
     async fn set_target(&self, name: &str, target: &Target, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.shared.ledger();
-        if ledger.target(name).is_none() && ledger.targets().count() >= limits::TARGETS_MAX {
-            let why = format!("there are already {} targets, which is the limit. Delete some", limits::TARGETS_MAX);
-            return Err(EngineError::Conflict(why));
+        let others = Vec::from_iter(ledger.targets().filter(|(known, _)| *known != name).map(|(_, other)| other));
+        target.check_room(others.iter()).map_err(EngineError::Conflict)?;
+        if target.owner.is_some() {
+            self.need_level("owner", TEAMS).await?;
+            // These rules keep the name of a deleted target, and messages about the cluster tell of all teams.
+            let all = ledger.announcements();
+            if all.cluster_to.iter().chain(all.notify.to.iter().flatten()).any(|named| **named == *name) {
+                return Err(EngineError::Conflict(format!(
+                    "a rule for the whole cluster names `{name}`, so it can't be an owner's target"
+                )));
+            }
         }
         if !target.folders.is_empty() {
             self.need_level("folders", target::LIMITS_LEVEL).await?;
@@ -158,7 +167,8 @@ impl EngineState {
         health: Option<Command>,
         requester: &Requester,
     ) -> Result<(), EngineError> {
-        let audit = self.audited(requester, TARGET.writer.action(target.is_some()), name.to_owned());
+        let owner = self.shared.current().target(name).and_then(|old| old.owner).or_else(|| target?.owner.clone());
+        let audit = self.audited(requester, TARGET.writer.action(target.is_some()), of_owner(name, owner.as_deref()));
         self.keep([self.put(TARGET, name, target, requester)?].into_iter().chain(audit).chain(health).collect()).await
     }
 

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use chrono_flow_api::views::jobs::plan::Coming;
 use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
-use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::settings::POLICY;
 use chrono_flow_model::{Folder, FolderInfo, Job, JobId, UnixMs};
 use chrono_flow_store::JobFilter;
 
@@ -79,7 +81,7 @@ pub fn next_run(ledger: &Ledger, job: &Job, after: UnixMs) -> Option<UnixMs> {
 pub fn coming(ledger: &Ledger, folder: Option<&str>, now: UnixMs, count: usize) -> Vec<Coming> {
     let mut earliest = BTreeSet::new();
     let jobs = ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled);
-    for packed in jobs.filter(|job| folder.is_none_or(|folder| lies_in(job.head().name, folder))) {
+    for packed in jobs.filter(|job| folder.is_none_or(|folder| covers(folder, job.head().name))) {
         let job = as_it_fires(ledger, packed);
         let Some(at) = next_run(ledger, &job, now) else { continue };
         earliest.insert(Coming { at, job_id: job.id, job_name: job.spec.name.into() });
@@ -123,9 +125,12 @@ pub fn folders(ledger: &Ledger, counted: &FolderCounts) -> Vec<FolderInfo> {
     for (path, folder) in ledger.folders() {
         folders.entry(path).or_default().1 = folder;
     }
+    for (path, _) in ledger.policies() {
+        folders.entry(path).or_default();
+    }
     let info = |(path, (jobs, folder)): (&str, (u64, Folder))| {
         let Folder { pause, notify, is_paused_by_hand } = folder;
-        FolderInfo { path: path.to_owned(), jobs, pause, notify, is_paused_by_hand }
+        FolderInfo { path: path.to_owned(), jobs, pause, notify, policy: ledger.value(POLICY, path), is_paused_by_hand }
     };
     folders.into_iter().map(info).collect()
 }

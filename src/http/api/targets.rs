@@ -40,9 +40,14 @@ fn no_such_target() -> Problem {
 }
 
 /// `GET /targets`
-pub async fn list(context: Arc<Context>, _: Request) -> Answer {
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let is_current = context.engine.catch_up().await;
-    let mut response = reply::json(StatusCode::OK, &views(&context))?;
+    let mut views = views(&context);
+    // Older clients would export the field, and then refuse their own file.
+    if request.query.boolean("owner")? != Some(true) {
+        views.iter_mut().for_each(|view| view.target.owner = None);
+    }
+    let mut response = reply::json(StatusCode::OK, &views)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
 }
@@ -67,6 +72,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
 pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool, Option<String>), Problem> {
     settings::check_target_name(name, "name")?;
     context.engine.catch_up().await;
+    context.engine.need_target(name, None).await?;
     let old = context.engine.notifications().targets.into_iter().find(|(known, ..)| known == name).map(|(_, target, _)| target);
     let mut target = target.with_secrets_of(old.as_ref());
     let mut made = None;
@@ -81,10 +87,12 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
         target.key = known.or_else(|| made.clone().map(EnvValue::Text));
     }
     target.check()?;
-    for folder in &mut target.folders {
+    for folder in target.folders.iter_mut().chain(&mut target.owner) {
         let refusal = Misfit::value("folders", format!("`{folder}`"), "paths of folders, such as `billing` or `billing/invoices`");
         *folder = folder_path(folder, "folders").map_err(|_| refusal)?.into();
     }
+    let target = context.engine.with_owner(target, old.as_ref())?;
+    target.check_owner()?;
     let change = NotificationsChange::Target { name: name.to_owned(), target: Some(target) };
     context.engine.change_notifications(change, context.caller.requester(None)).await?;
     Ok((old.is_none(), made))

@@ -10,7 +10,7 @@ use crate::message::problem::Problem;
 use chrono_flow_engine::api::Requester;
 use chrono_flow_model::rights::actor;
 use chrono_flow_model::rights::identity::host;
-use chrono_flow_model::{Grant, Identity, Rights, Role, UnixMs};
+use chrono_flow_model::{Grant, Identity, Permit, Rights, UnixMs};
 
 /// How long a browser stays signed in.
 pub const SESSION_MS: i64 = 12 * 3_600_000;
@@ -55,20 +55,22 @@ impl Caller {
         self.token.is_some() || self.identity.is_some()
     }
 
-    /// Refuses callers that have this role on no folder. `guard` checks the folder later.
-    pub fn check(&self, role: Role) -> Result<(), Problem> {
+    /// Refuses callers that have this permit nowhere. `guard` checks the folder later.
+    pub fn check(&self, needed: Permit) -> Result<(), Problem> {
         // The role `admin` must apply to everything, because its actions affect all users.
-        let own = if role == Role::Admin { self.rights.everywhere() } else { self.rights.somewhere() };
-        match own {
-            Some(own) if own >= role => Ok(()),
-            None if !self.is_known() => Err(stranger()),
-            _ => Err(Problem::forbidden(format!("this needs the role `{}`, which {} does not have", role.name(), self.name))),
+        let own = if needed == Permit::Administer { self.rights.over_all() } else { self.rights.over_any() };
+        if own.has(needed) {
+            Ok(())
+        } else if self.is_known() {
+            Err(Problem::forbidden(format!("this needs {}, which {} does not have", needed.in_words(), self.name)))
+        } else {
+            Err(stranger())
         }
     }
 
     /// Whether the caller may see and do everything.
     pub fn may_do_all(&self) -> bool {
-        self.rights.everywhere() == Some(Role::Admin)
+        self.rights.over_all().has(Permit::Administer)
     }
 
     /// `request` is method, path and `Idempotency-Key`. The same key of another caller means another request.

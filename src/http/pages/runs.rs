@@ -181,7 +181,7 @@ async fn choices(context: &Context) -> Choices {
     let mut choices = Choices {
         jobs: jobs.iter().map(|job| job.spec.name.to_string()).collect(),
         folders: engine.folders().await.unwrap_or_default().into_iter().map(|folder| folder.path).collect(),
-        workers: engine.workers().into_iter().map(|worker| worker.id.0).collect(),
+        workers: engine.workers().into_iter().filter(|_| engine.inspects_any()).map(|worker| worker.id.0).collect(),
     };
     choices.jobs.sort_unstable();
     choices.workers.sort_unstable();

@@ -37,7 +37,8 @@ struct Shown {
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     context.engine.catch_up().await;
     let wanted = request.query.one("target")?.unwrap_or_default();
-    let known = context.engine.notifications().targets.into_iter().find(|(name, ..)| name == wanted);
+    let known =
+        context.engine.notifications().targets.into_iter().find(|(name, target, _)| name == wanted && context.engine.manages(target));
     let shown = match known {
         Some((name, draft, _)) => Shown { name, draft: draft.without_secrets(), ..Shown::default() },
         None => Shown { news: (!wanted.is_empty()).then(|| (false, format!("There is no target `{wanted}`."))), ..Shown::default() },
@@ -54,6 +55,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &S
         draft: (&shown.name, &shown.draft),
         news: shown.news.as_ref().map(|(is_good, text)| (*is_good, &**text)),
         has_key: shown.has_key,
+        owner: Some(&context.caller.rights).filter(|_| !context.caller.may_do_all()),
     };
     let visit = Visit::of(context, &request.headers);
     visit.answer(status, "targets", "Notifications", &ui::targets(&page, &visit.clock))
@@ -76,6 +78,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         (name, _) => {
             let news = match context.engine.test_target(name, context.caller.requester(None)).await {
                 Ok(()) => (true, format!("The target `{name}` has accepted the message.")),
+                Err(refusal @ EngineError::Forbidden(_)) => return Err(refusal.into()),
                 Err(error) => (false, error.to_string()),
             };
             return show(&context, &request, StatusCode::OK, &Shown { news: Some(news), ..Shown::default() });

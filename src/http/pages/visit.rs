@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_model::{Job, JobId, JobSpec, Role, Run, Scope, UnixMs};
+use chrono_flow_model::{Job, JobId, JobSpec, Permit, Permits, Run, Scope, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, StoreError};
 use chrono_flow_ui::{self as ui, Clock, Day, Frame, SignIn, last_day};
 
@@ -38,8 +38,8 @@ pub struct Visit<'a> {
     pub clock: Clock,
     /// The tag of the page that the browser already has.
     known: Option<String>,
-    /// The reader's role on the object of the page.
-    role: Option<Role>,
+    /// The reader's permits on the object of the page.
+    may: Permits,
 }
 
 impl<'a> Visit<'a> {
@@ -48,7 +48,7 @@ impl<'a> Visit<'a> {
         let clock = context.clock(preferences::zone(headers, &zone_choice).as_deref());
         // A proxy that compresses a page makes its tag weak.
         let known = headers.get(IF_NONE_MATCH).and_then(|tag| tag.to_str().ok()).map(|tag| tag.trim_start_matches("W/").to_owned());
-        Visit { context, theme, zone_choice, clock, known, role: context.caller.rights.somewhere() }
+        Visit { context, theme, zone_choice, clock, known, may: context.caller.rights.over_any() }
     }
 
     /// The key under which this page is shared with other tabs. None if the request needs new content.
@@ -56,15 +56,16 @@ impl<'a> Visit<'a> {
         Key::of(request, &self.context.caller.rights, Some(self.clock.zone_id()))
     }
 
-    /// Sets the role and the time zone for a page about this job.
+    /// Sets the permits and the time zone for a page about this job.
     pub fn about(mut self, job: &JobSpec) -> Visit<'a> {
         self.offer_zone(&job.time_zone);
-        self.on(&job.name)
+        self.may = self.context.caller.rights.over_job(&job.name);
+        self
     }
 
-    /// Sets the role for a page about the job, the lock or the calendar with this name.
+    /// Sets the permits for a page about the lock or the calendar with this name.
     pub fn on(mut self, name: &str) -> Visit<'a> {
-        self.role = self.context.caller.rights.on_job(name);
+        self.may = self.context.caller.rights.over_name(name);
         self
     }
 
@@ -98,9 +99,22 @@ impl<'a> Visit<'a> {
     pub fn answer(&self, status: StatusCode, page: &str, title: &str, main: &Markup) -> Answer {
         let caller = &self.context.caller;
         let who = caller.is_session.then_some(&*caller.name);
-        let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.everywhere().is_some());
+        let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.over_all().has(Permit::Inspect));
         let (zone_choice, hold) = (&self.zone_choice, self.context.engine.hold());
-        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who, zone_choice, hold };
+        let frame = Frame {
+            title,
+            page,
+            theme,
+            clock,
+            version: &VERSION,
+            role: self.may.roles().max(),
+            may: self.may,
+            may_somewhere: caller.rights.over_any(),
+            sees_all,
+            who,
+            zone_choice,
+            hold,
+        };
         let text = ui::document(&frame, main).into_string();
         // The router adds the prefix to the links later.
         let tag = format!("\"{}\"", hash(&(hash(&text) + &self.context.site.prefix)));

@@ -12,7 +12,7 @@ use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::request::{BodyStream, Request};
 use crate::routes::route::Route;
-use chrono_flow_model::JobId;
+use chrono_flow_model::{JobId, Permit};
 
 /// Checks that the caller may use the route. Returns the context for this caller, and the query. Changes a name in the path to its
 /// stored spelling.
@@ -23,7 +23,7 @@ pub async fn admit(
     path_values: &mut [String],
     query: &str,
 ) -> Result<(Arc<Context>, Query), Problem> {
-    route.role.map_or(Ok(()), |role| caller.check(role))?;
+    route.permit.map_or(Ok(()), |permit| caller.check(permit))?;
     let context = Arc::new(context.of(caller));
     if let Some(value) = path_values.first_mut() {
         *value = lookup::path_value(&context, route.pattern, value).await?;
@@ -32,27 +32,25 @@ pub async fn admit(
     Ok((context, Query::parse(query, route.parameters)?))
 }
 
-/// Refuses the request if the route needs a higher role on the job or folder in its path. If the caller may not see the job, the
+/// Refuses the request if the caller lacks the permit of the route on the job or folder in its path. If the caller may not see the job, the
 /// handler answers that it does not exist.
 fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Result<(), Problem> {
-    let (Some(needed), Some(value)) = (route.role, path_values.first()) else { return Ok(()) };
+    let (Some(needed), Some(value)) = (route.permit, path_values.first()) else { return Ok(()) };
     if route.pattern.starts_with("/folders/") {
-        return match context.caller.rights.on_folder(value.trim_end_matches('/')) {
-            None => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
-            Some(own) if own < needed => {
-                Err(Problem::forbidden(format!("this needs the role `{}` on the folder `{value}`", needed.name())))
-            }
-            Some(_) => Ok(()),
+        return match context.caller.rights.over_folder(value.trim_end_matches('/')) {
+            own if !own.has(Permit::See) => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
+            own if !own.has(needed) => Err(Problem::forbidden(format!("this needs {} on the folder `{value}`", needed.in_words()))),
+            _ => Ok(()),
         };
     }
     let job = match route.pattern {
-        _ if context.caller.rights.everywhere() >= Some(needed) => None,
+        _ if context.caller.rights.over_all().has(needed) => None,
         pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value),
         pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job(JobId(id))),
         _ => None,
     };
-    match job.map(|job| job.spec.name).filter(|name| context.caller.rights.on_job(name) < Some(needed)) {
-        Some(name) => Err(Problem::forbidden(format!("this needs the role `{}` on the job `{name}`", needed.name()))),
+    match job.map(|job| job.spec.name).filter(|name| !context.caller.rights.over_job(name).has(needed)) {
+        Some(name) => Err(Problem::forbidden(format!("this needs {} on the job `{name}`", needed.in_words()))),
         None => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 //! Receives the forms of all pages. Two rules hold for each of them, also without scripts:
 //!
-//! - After an error, the response has everything that the user has typed.
+//! - After an error, the response has everything that the user has typed, except the value of a secret.
 //! - A double click makes one change.
 
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub async fn turn_away(context: Arc<Context>, mut request: Request, action: Stri
 pub async fn receive(context: Arc<Context>, route: &'static Route, mut request: Request, action: String) -> Answer {
     let form = read(&context, &mut request, action).await?;
     // `send.js` sends each form once. Callers without a role can't be told apart, so they must not share a response.
-    let may_repeat = request.wants_page() && route.role.is_some();
+    let may_repeat = request.wants_page() && route.permit.is_some();
     request.form = Some(form.clone());
     let answering = answer(context.clone(), route, request, form.clone());
     let response = if may_repeat { context.recent_forms.once(&context.caller, form, answering.boxed()).await } else { answering.await };

@@ -9,7 +9,7 @@ use crate::api::calendars::{self, backfills, skips};
 use crate::api::cluster::{self, backup, clock, health, invitations, metrics};
 use crate::api::jobs::revisions::{self, RevisionView};
 use crate::api::jobs::{self, batch, deadlines, folders, plan, schedules, why};
-use crate::api::rights::{access, audit, tokens};
+use crate::api::rights::{access, audit, secrets, tokens};
 use crate::api::runs::fates::{self, FatesView};
 use crate::api::runs::{self, output, search};
 use crate::api::{flows, occurrences, targets};
@@ -22,20 +22,22 @@ use chrono_flow_api::views::cluster::{
 };
 use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
+use chrono_flow_api::views::jobs::folders::{FolderSettings, PolicyInfo};
 use chrono_flow_api::views::jobs::{FolderChanged, JobView, Next, Preview};
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::runs::{CancelRun, Explanation, MarkDone, OutputSearch, RepeatRun, ResumeFlow, StartRun};
+use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
-    AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, Folder, FolderInfo,
-    JobFlow, JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
+    AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, FolderInfo, JobFlow,
+    JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
 };
 
 use super::openapi;
-use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};
+use super::route::{ADMIN, ANY_ROLE, ANYONE, Content, EDITOR, OPERATOR, OWNER, RUNNER, Route, VIEWER, by, route};
 use Content::{Json, Page};
 
 const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "last_occurrence", "limit", "cursor"];
@@ -72,7 +74,7 @@ fn object() -> Value {
 
 /// If two patterns match a path, the first one counts.
 pub const ROUTES: &[Route] = &[
-    route("GET", "/jobs", VIEWER, "Lists jobs, by id or by `sort`.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
+    route("GET", "/jobs", ANY_ROLE, "Lists jobs, by id or by `sort`.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
     route("POST", "/jobs", EDITOR, "Creates a job.", by!(jobs::create))
         .heeds(KEY)
         .reads(job_body)
@@ -83,7 +85,7 @@ pub const ROUTES: &[Route] = &[
         .heeds(KEY)
         .reads(form::schema_of::<NewJobs>)
         .answers(&[(200, Json(form::schema_of::<BatchResults>))]),
-    route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with this name.", by!(jobs::read_by_name))
+    route("GET", "/jobs/by-name/{name}", ANY_ROLE, "Returns the job with this name.", by!(jobs::read_by_name))
         .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
@@ -92,7 +94,7 @@ pub const ROUTES: &[Route] = &[
         .reads(job_body_by_name)
         .answers(&[(200, Json(job)), (201, Json(job))])
         .fails(&[404, 409, 412]),
-    route("GET", "/jobs/{id}", VIEWER, "Returns a job.", by!(jobs::read))
+    route("GET", "/jobs/{id}", ANY_ROLE, "Returns a job.", by!(jobs::read))
         .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
@@ -111,16 +113,22 @@ pub const ROUTES: &[Route] = &[
         .heeds(GUARDED)
         .answers(&[(204, Content::None), (202, Json(pending))])
         .fails(&[404, 409, 412]),
-    route("POST", "/jobs/{id}/run", OPERATOR, "Starts a run now. Works for a paused job too.", by!(runs::run_now))
+    route("POST", "/jobs/{id}/run", RUNNER, "Starts a run now. Works for a paused job too.", by!(runs::run_now))
         .heeds(KEY)
         .reads(form::schema_of::<StartRun>)
         .answers(&[(202, Json(form::schema_of::<Run>))])
         .fails(&[404, 409]),
-    route("GET", "/jobs/{id}/runs", VIEWER, "Lists the runs of a job, newest first. Works for a deleted job too.", by!(runs::list_of_job))
-        .takes(RUN_FILTERS)
-        .answers(&[(200, Page(form::schema_of::<Run>))])
-        .fails(&[404]),
-    route("GET", "/jobs/{id}/next", VIEWER, "Lists the next runs of a job.", by!(schedules::next_of_job))
+    route(
+        "GET",
+        "/jobs/{id}/runs",
+        ANY_ROLE,
+        "Lists the runs of a job, newest first. Works for a deleted job too.",
+        by!(runs::list_of_job),
+    )
+    .takes(RUN_FILTERS)
+    .answers(&[(200, Page(form::schema_of::<Run>))])
+    .fails(&[404]),
+    route("GET", "/jobs/{id}/next", ANY_ROLE, "Lists the next runs of a job.", by!(schedules::next_of_job))
         .takes(&["count"])
         .answers(&[(200, Json(form::schema_of::<Next>))])
         .fails(&[404]),
@@ -134,17 +142,17 @@ pub const ROUTES: &[Route] = &[
     .takes(&["limit"])
     .answers(&[(200, Page(form::schema_of::<RevisionView>))])
     .fails(&[404]),
-    route("GET", "/jobs/{id}/explain", VIEWER, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
+    route("GET", "/jobs/{id}/explain", ANY_ROLE, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
         .takes(&["at"])
         .answers(&[(200, Json(form::schema_of::<Explanation>))])
         .fails(&[404]),
-    route("GET", "/jobs/{id}/flow", VIEWER, "Returns the jobs that `after` connects with a job.", by!(flows::of_job))
+    route("GET", "/jobs/{id}/flow", ANY_ROLE, "Returns the jobs that `after` connects with a job.", by!(flows::of_job))
         .answers(&[(200, Json(form::schema_of::<JobFlow>))])
         .fails(&[404]),
-    route("GET", "/next", VIEWER, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
+    route("GET", "/next", ANY_ROLE, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
         .takes(&["folder", "count"])
         .answers(&[(200, Page(form::schema_of::<Coming>))]),
-    route("GET", "/fates", VIEWER, "Counts scheduled runs and their results per interval.", by!(fates::read))
+    route("GET", "/fates", ANY_ROLE, "Counts scheduled runs and their results per interval.", by!(fates::read))
         .takes(&["from", "to", "step_s", "folder", "job"])
         .answers(&[(200, Json(form::schema_of::<FatesView>))])
         .fails(&[503]),
@@ -157,32 +165,41 @@ pub const ROUTES: &[Route] = &[
     )
     .answers(&[(200, Json(form::schema_of::<Plan>))]),
     route("GET", "/folders", VIEWER, "Lists folders, with the number of jobs in each.", by!(folders::list))
-        .takes(&["folder", "pause_origin"])
+        .takes(&["folder", "pause_origin", "policy"])
         .answers(&[(200, Page(form::schema_of::<FolderListed>))]),
     route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(form::schema_of::<FolderInfo>))]),
-    route("PUT", "/folders/{path}", OPERATOR, "Replaces the settings of a folder: its pause and its notifications.", by!(folders::replace))
-        .takes(&["from_file"])
-        .heeds(KEY)
-        .reads(form::schema_of::<Folder>)
-        .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
-        .fails(&[409]),
+    route(
+        "PUT",
+        "/folders/{path}",
+        OPERATOR,
+        "Replaces the pause and the notifications of a folder, and its policy if given.",
+        by!(folders::replace),
+    )
+    .takes(&["from_file"])
+    .heeds(KEY)
+    .reads(form::schema_of::<FolderSettings>)
+    .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
+    .fails(&[409]),
     route("PATCH", "/folders/{path}", OPERATOR, "Changes the settings of a folder by a merge patch (RFC 7396).", by!(folders::patch))
         .heeds(KEY)
-        .reads(form::schema_of::<Folder>)
+        .reads(form::schema_of::<FolderSettings>)
         .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
         .fails(&[409]),
-    route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs stay.", by!(folders::clear))
+    route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs and its policy stay.", by!(folders::clear))
         .heeds(KEY)
         .answers(&[(204, Content::None)])
         .fails(&[409]),
-    route("GET", "/runs", VIEWER, "Lists the runs of all jobs, newest first.", by!(runs::list))
+    route("GET", "/policies", VIEWER, "Lists policies with their use. With `folder`, those that apply to it.", by!(folders::policies))
+        .takes(&["folder"])
+        .answers(&[(200, Page(form::schema_of::<PolicyInfo>))]),
+    route("GET", "/runs", ANY_ROLE, "Lists the runs of all jobs, newest first.", by!(runs::list))
         .takes(RUN_FILTERS)
         .answers(&[(200, Page(form::schema_of::<Run>))]),
-    route("GET", "/runs/search", VIEWER, "Searches the output of runs for a text, newest first.", by!(search::read))
+    route("GET", "/runs/search", ANY_ROLE, "Searches the output of runs for a text, newest first.", by!(search::read))
         .takes(&["text", "job", "state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "limit", "cursor"])
         .answers(&[(200, Json(form::schema_of::<OutputSearch>))])
         .fails(&[404]),
-    route("GET", "/runs/{run}", VIEWER, "Returns a run.", by!(runs::read)).answers(&[(200, Json(form::schema_of::<Run>))]).fails(&[404]),
+    route("GET", "/runs/{run}", ANY_ROLE, "Returns a run.", by!(runs::read)).answers(&[(200, Json(form::schema_of::<Run>))]).fails(&[404]),
     route(
         "POST",
         "/runs/{run}/cancel",
@@ -196,7 +213,7 @@ pub const ROUTES: &[Route] = &[
     route(
         "GET",
         "/runs/{run}/output",
-        VIEWER,
+        ANY_ROLE,
         "Returns the output of a run. With `follow=true`, the response continues until the run ends.",
         by!(output::read),
     )
@@ -204,7 +221,7 @@ pub const ROUTES: &[Route] = &[
     .heeds(&["Last-Event-ID", "X-Chrono-Flow-Bytes"])
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
-    route("GET", "/runs/{run}/flow", VIEWER, "Returns the whole flow or fan-out that a run belongs to.", by!(flows::of_run))
+    route("GET", "/runs/{run}/flow", ANY_ROLE, "Returns the whole flow or fan-out that a run belongs to.", by!(flows::of_run))
         .answers(&[(200, Json(form::schema_of::<Flow>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/resume", OPERATOR, "Repeats the steps and parts of a flow that did not succeed.", by!(flows::resume))
@@ -212,14 +229,14 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<ResumeFlow>)
         .answers(&[(202, Json(form::schema_of::<Flow>))])
         .fails(&[404, 409]),
-    route("GET", "/occurrences", VIEWER, "Lists the occurrences of all jobs, newest first.", by!(occurrences::list))
+    route("GET", "/occurrences", ANY_ROLE, "Lists the occurrences of all jobs, newest first.", by!(occurrences::list))
         .takes(OCCURRENCE_FILTERS)
         .answers(&[(200, Page(form::schema_of::<Occurrence>))]),
-    route("GET", "/jobs/{id}/occurrences", VIEWER, "Lists the occurrences of a job, newest first.", by!(occurrences::list_of_job))
+    route("GET", "/jobs/{id}/occurrences", ANY_ROLE, "Lists the occurrences of a job, newest first.", by!(occurrences::list_of_job))
         .takes(OCCURRENCE_FILTERS)
         .answers(&[(200, Page(form::schema_of::<Occurrence>))])
         .fails(&[404]),
-    route("GET", "/runs/{run}/occurrence", VIEWER, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
+    route("GET", "/runs/{run}/occurrence", ANY_ROLE, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
         .answers(&[(200, Json(form::schema_of::<Occurrence>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))
@@ -232,10 +249,10 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<MarkDone>)
         .answers(&[(202, Json(form::schema_of::<Repaired>))])
         .fails(&[404, 409]),
-    route("GET", "/deadlines", VIEWER, "Lists the deadlines of jobs: overdue ones first, then by time.", by!(deadlines::list))
+    route("GET", "/deadlines", ANY_ROLE, "Lists the deadlines of jobs: overdue ones first, then by time.", by!(deadlines::list))
         .takes(&["folder", "limit"])
         .answers(&[(200, Page(form::schema_of::<Deadline>))]),
-    route("GET", "/jobs/{id}/deadline", VIEWER, "Returns the deadline of a job with `notify.finish_by`.", by!(deadlines::read))
+    route("GET", "/jobs/{id}/deadline", ANY_ROLE, "Returns the deadline of a job with `notify.finish_by`.", by!(deadlines::read))
         .answers(&[(200, Json(form::schema_of::<Deadline>))])
         .fails(&[404]),
     route("GET", "/locks", VIEWER, "Lists locks with their holders and queues.", by!(flows::locks))
@@ -248,6 +265,16 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(form::schema_of::<LockInfo>)), (201, Json(form::schema_of::<LockInfo>))])
         .fails(&[404, 409]),
     route("DELETE", "/locks/{name}", EDITOR, "Deletes a lock that no job names.", by!(flows::delete_lock))
+        .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
+    route("GET", "/secrets", EDITOR, "Lists stored secrets with their jobs, and without their values.", by!(secrets::list))
+        .answers(&[(200, Page(form::schema_of::<SecretInfo>))]),
+    route("PUT", "/secrets/{path}", EDITOR, "Stores a secret, or replaces its value.", by!(secrets::replace))
+        .reads(form::schema_of::<SecretValue>)
+        .answers(&[(200, Json(form::schema_of::<Warned<SecretInfo>>)), (201, Json(form::schema_of::<Warned<SecretInfo>>))])
+        .fails(&[404, 409]),
+    route("DELETE", "/secrets/{path}", EDITOR, "Deletes a stored secret. If it is in use, this needs `force=true`.", by!(secrets::delete))
+        .takes(&["force"])
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/calendars", VIEWER, "Lists calendars.", by!(calendars::list)).answers(&[(200, Page(form::schema_of::<CalendarView>))]),
@@ -265,7 +292,7 @@ pub const ROUTES: &[Route] = &[
         .heeds(GUARDED)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409, 412]),
-    route("GET", "/jobs/{id}/skips", VIEWER, "Lists the coming runs that somebody asked to skip.", by!(skips::list))
+    route("GET", "/jobs/{id}/skips", ANY_ROLE, "Lists the coming runs that somebody asked to skip.", by!(skips::list))
         .answers(&[(200, Page(form::schema_of::<SkipOrder>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/skips", OPERATOR, "Skips one coming run.", by!(skips::create))
@@ -380,37 +407,38 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<ForgiveClock>)
         .answers(&[(200, Json(form::schema_of::<ClusterInfo>))])
         .fails(&[409]),
-    route("GET", "/tokens", ADMIN, "Lists tokens and browser sessions, newest first.", by!(tokens::list))
+    route("GET", "/tokens", OWNER, "Lists tokens and browser sessions, newest first.", by!(tokens::list))
         .takes(&["made_by"])
         .answers(&[(200, Page(form::schema_of::<TokenView>))]),
-    route("POST", "/tokens", ADMIN, "Creates a token. It is shown only once.", by!(tokens::create))
+    route("POST", "/tokens", OWNER, "Creates a token. It is shown only once.", by!(tokens::create))
         .reads(form::schema_of::<NewToken>)
         .answers(&[(201, Json(form::schema_of::<Warned<TokenView>>))])
         .fails(&[409]),
-    route("DELETE", "/tokens/{token}", ADMIN, "Revokes a token, and closes its connections.", by!(tokens::revoke))
+    route("DELETE", "/tokens/{token}", OWNER, "Revokes a token, and closes its connections.", by!(tokens::revoke))
         .takes(&["cascade"])
         .answers(&[(204, Content::None)])
         .fails(&[404]),
     route("GET", "/targets", EDITOR, "Lists notification targets with their latest errors.", by!(targets::list))
+        .takes(&["owner"])
         .answers(&[(200, Page(form::schema_of::<TargetView>))]),
     route("GET", "/targets/{target}", EDITOR, "Returns a notification target.", by!(targets::read))
         .answers(&[(200, Json(form::schema_of::<TargetView>))])
         .fails(&[404]),
-    route("PUT", "/targets/{target}", ADMIN, "Creates or replaces a notification target.", by!(targets::replace))
+    route("PUT", "/targets/{target}", OWNER, "Creates or replaces a notification target.", by!(targets::replace))
         .reads(form::schema_of::<Target>)
         .answers(&[(200, Json(form::schema_of::<Warned<TargetView>>)), (201, Json(form::schema_of::<Warned<TargetView>>))])
         .fails(&[409]),
     route(
         "DELETE",
         "/targets/{target}",
-        ADMIN,
+        OWNER,
         "Deletes a notification target, and the messages that wait for it. If a job, a folder or a rule names it, this needs `force=true`.",
         by!(targets::delete),
     )
     .takes(&["force"])
     .answers(&[(204, Content::None)])
     .fails(&[404, 409]),
-    route("POST", "/targets/{target}/test", ADMIN, "Sends a test message to a target, and returns the result.", by!(targets::test))
+    route("POST", "/targets/{target}/test", OWNER, "Sends a test message to a target, and returns the result.", by!(targets::test))
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/notifications", EDITOR, "Returns the notification rules for all jobs and for the cluster.", by!(targets::announcements))
@@ -419,7 +447,7 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<Announcements>)
         .answers(&[(200, Json(form::schema_of::<Announcements>))])
         .fails(&[409]),
-    route("POST", "/notifications/compare", ADMIN, "Tells which secrets equal the stored ones. Changes nothing.", by!(targets::compare))
+    route("POST", "/notifications/compare", OWNER, "Tells which secrets equal the stored ones. Changes nothing.", by!(targets::compare))
         .reads(form::schema_of::<CompareSecrets>)
         .answers(&[(200, Json(form::schema_of::<SameSecrets>))]),
     route("DELETE", "/sessions/{person}", ADMIN, "Signs a person out of all browsers.", by!(tokens::sign_out))
@@ -444,10 +472,10 @@ pub const ROUTES: &[Route] = &[
     route("DELETE", "/access/{rule}", ADMIN, "Deletes an access rule. People who are signed in stay signed in.", by!(access::delete))
         .answers(&[(204, Content::None)])
         .fails(&[404]),
-    route("GET", "/audit", ADMIN, "Lists all changes with their authors, newest first.", by!(audit::list))
+    route("GET", "/audit", OWNER, "Lists all changes with their authors, newest first.", by!(audit::list))
         .takes(&["limit", "cursor"])
         .answers(&[(200, Page(form::schema_of::<AuditRecord>))]),
-    route("GET", "/whoami", VIEWER, "Returns your identity and your rights.", by!(tokens::whoami))
+    route("GET", "/whoami", ANY_ROLE, "Returns your identity and your rights.", by!(tokens::whoami))
         .answers(&[(200, Json(form::schema_of::<WhoAmI>))]),
     route("GET", "/metrics", VIEWER, "Returns metrics in the text format of Prometheus.", by!(metrics::read))
         .answers(&[(200, Content::Text)]),

@@ -127,6 +127,10 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
     let (description, schema, example) = match name {
         "id" => ("The id of the job.", json!({"type": "integer", "minimum": 1}), json!(1)),
         "run" => ("The id of the run.", json!({"type": "string", "format": "uuid"}), json!("01a0c450-6c00-7284-8c8e-07f8315b646c")),
+        "path" if pattern == "/secrets/{path}" => {
+            ("The folder and the name of the secret.", json!({"type": "string", "minLength": 1}), json!("db"))
+        }
+        "force" if pattern == "/secrets/{path}" => ("Deletes the secret even if it is in use.", json!({"type": "boolean"}), json!(false)),
         "name" if pattern == "/locks/{name}" => ("The name of the lock.", json!({"type": "string", "minLength": 1}), json!("warehouse")),
         "name" if pattern == "/calendars/{name}" => ("The name of the calendar.", json!({"type": "string", "minLength": 1}), json!("de")),
         "at" if pattern == "/calendars/{name}" => {
@@ -142,6 +146,8 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
         "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
         "worker" if pattern == "/readyz" => ("Also requires a worker that takes runs.", json!({"type": "boolean"}), json!(false)),
+        "policy" => ("Adds `policy` to the folders that have one.", json!({"type": "boolean"}), json!(true)),
+        "owner" => ("Adds `owner` to the targets of owners.", json!({"type": "boolean"}), json!(true)),
         "pause_origin" => ("Adds `is_paused_by_hand` to the folders that are.", json!({"type": "boolean"}), json!(true)),
         "from_file" => {
             ("A new pause comes from a file, so `apply` ends it when the file has none.", json!({"type": "boolean"}), json!(false))

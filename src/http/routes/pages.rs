@@ -3,51 +3,53 @@
 use crate::message::query;
 use crate::pages::files::{export, import};
 use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, repair, start};
-use crate::pages::rights::{access, audit, sign_in, tokens};
+use crate::pages::rights::{access, audit, policy, secrets, sign_in, tokens};
 use crate::pages::{assets, calendars, cluster, locks, overview, plan, preferences, run, runs, targets, why};
-use chrono_flow_model::Role;
+use chrono_flow_model::Permit;
 
-use super::route::{ADMIN, ANYONE, EDITOR, Handler, OPERATOR, Route, VIEWER, by, route};
+use super::route::{ADMIN, ANY_ROLE, ANYONE, EDITOR, Handler, OPERATOR, OWNER, RUNNER, Route, VIEWER, by, route};
 
 const fn page(
     method: &'static str,
     pattern: &'static str,
-    role: Option<Role>,
+    permit: Option<Permit>,
     parameters: &'static [&'static str],
     handler: Handler,
 ) -> Route {
-    route(method, pattern, role, "", handler).takes(parameters)
+    route(method, pattern, permit, "", handler).takes(parameters)
 }
 
 /// The pages of the web UI. They are not a part of the API.
 pub const PAGES: &[Route] = &[
     page("GET", "/ui", ANYONE, &[], by!(overview::without_slash)),
-    page("GET", "/ui/", VIEWER, &[], by!(overview::read)),
+    page("GET", "/ui/", ANY_ROLE, &[], by!(overview::read)),
     page("GET", "/ui/plan", VIEWER, &[], by!(plan::read)),
     page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(assets::read)),
-    page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "kind", "sort", "cursor"], by!(list::read)),
+    page("GET", "/ui/jobs", ANY_ROLE, &["folder", "name", "label", "last", "paused", "kind", "sort", "cursor"], by!(list::read)),
     page("GET", "/ui/new", EDITOR, &["folder", "copy", "view"], by!(edit::new)),
     page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
-    page("GET", "/ui/jobs/{id}", VIEWER, &["days", "until", "select"], by!(job::runs)),
-    page("GET", "/ui/jobs/{id}/run", OPERATOR, &["from"], by!(start::read)),
+    page("GET", "/ui/jobs/{id}", ANY_ROLE, &["days", "until", "select"], by!(job::runs)),
+    page("GET", "/ui/jobs/{id}/run", RUNNER, &["from"], by!(start::read)),
     page("GET", "/ui/jobs/{id}/backfill", VIEWER, &backfill::FIELDS, by!(backfill::read)),
-    page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(job::definition)),
+    page("GET", "/ui/jobs/{id}/definition", ANY_ROLE, &[], by!(job::definition)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &["view"], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
     page("GET", "/ui/import", EDITOR, &["folder"], by!(import::read)),
     page("POST", "/ui/import", EDITOR, &[], by!(import::change)),
     page("GET", "/ui/export", VIEWER, &["folder", "job", "download"], by!(export::read)),
-    page("GET", "/ui/runs", VIEWER, runs::PARAMETERS, by!(runs::read)),
-    page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
+    page("GET", "/ui/runs", ANY_ROLE, runs::PARAMETERS, by!(runs::read)),
+    page("GET", "/ui/runs/{run}", ANY_ROLE, run::PARAMETERS, by!(run::read)),
     page("GET", "/ui/runs/{run}/repair", OPERATOR, &[], by!(repair::choose)),
     page("GET", "/ui/runs/{run}/repeat", OPERATOR, &[], by!(repair::ask_to_repeat)),
     page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &[], by!(repair::ask_to_mark)),
+    page("GET", "/ui/secrets", EDITOR, &["path", "saved", "delete"], by!(secrets::read)),
+    page("POST", "/ui/secrets", EDITOR, &[], by!(secrets::change)),
     page("GET", "/ui/locks", VIEWER, &["lock"], by!(locks::read)),
     page("POST", "/ui/locks", EDITOR, &[], by!(locks::change)),
     page("GET", "/ui/calendars", VIEWER, &["calendar", "year", "day"], by!(calendars::read)),
     page("POST", "/ui/calendars", EDITOR, &["calendar", "year"], by!(calendars::change)),
-    page("GET", "/ui/why", VIEWER, &["job", "at"], by!(why::read)),
+    page("GET", "/ui/why", ANY_ROLE, &["job", "at"], by!(why::read)),
     page("GET", "/ui/cluster", VIEWER, &[], by!(cluster::read)),
     page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(cluster::confirm_forgetting)),
     page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(cluster::confirm_removal)),
@@ -62,12 +64,14 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/save", EDITOR, &["id", "view"], by!(edit::save)),
     page("GET", "/ui/folder", EDITOR, &["folder"], by!(folder::read)),
     page("POST", "/ui/folder", EDITOR, &["folder"], by!(folder::save)),
-    page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
+    page("GET", "/ui/policy", VIEWER, &["folder"], by!(policy::read)),
+    page("POST", "/ui/policy", ADMIN, &["folder"], by!(policy::save)),
+    page("POST", "/ui/do", RUNNER, &[], by!(buttons::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(preferences::choose_theme)),
     page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose_zone)),
-    page("GET", "/ui/targets", ADMIN, &["target"], by!(targets::read)),
-    page("POST", "/ui/targets", ADMIN, &[], by!(targets::change)),
-    page("GET", "/ui/audit", ADMIN, audit::PARAMETERS, by!(audit::read)),
+    page("GET", "/ui/targets", OWNER, &["target"], by!(targets::read)),
+    page("POST", "/ui/targets", OWNER, &[], by!(targets::change)),
+    page("GET", "/ui/audit", OWNER, audit::PARAMETERS, by!(audit::read)),
     page("GET", "/ui/sign-in", ANYONE, &[], by!(sign_in::ask)),
     page("POST", "/ui/sign-in", ANYONE, &[], by!(sign_in::begin)),
     page("POST", "/ui/sign-in/provider", ANYONE, &[], by!(sign_in::leave)),
@@ -75,6 +79,6 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/sign-out", ANYONE, &[], by!(sign_in::end)),
     page("GET", "/ui/access", ADMIN, &["folder"], by!(access::read)),
     page("POST", "/ui/access", ADMIN, &[], by!(access::change)),
-    page("GET", "/ui/tokens", ADMIN, &[], by!(tokens::read)),
-    page("POST", "/ui/tokens", ADMIN, &[], by!(tokens::change)),
+    page("GET", "/ui/tokens", OWNER, &[], by!(tokens::read)),
+    page("POST", "/ui/tokens", OWNER, &[], by!(tokens::change)),
 ];

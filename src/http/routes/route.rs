@@ -1,4 +1,4 @@
-//! A line in the tables of routes: method, path, role and handler, and the description for `/openapi.json`.
+//! A line in the tables of routes: method, path, permit and handler, and the description for `/openapi.json`.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::context::Context;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
-use chrono_flow_model::Role;
+use chrono_flow_model::Permit;
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
 /// Creates the schema of a body.
@@ -18,8 +18,8 @@ pub struct Route {
     pub method: &'static str,
     /// Segments in braces match any value.
     pub pattern: &'static str,
-    /// The required role on the folder of the request. None if everybody may use the route.
-    pub role: Option<Role>,
+    /// The required permit on the folder of the request. None if everybody may use the route.
+    pub permit: Option<Permit>,
     /// A description in one sentence.
     pub about: &'static str,
     /// The supported query parameters.
@@ -45,17 +45,20 @@ pub enum Content {
     Binary,
 }
 
-pub const ANYONE: Option<Role> = None;
-pub const VIEWER: Option<Role> = Some(Role::Viewer);
-pub const OPERATOR: Option<Role> = Some(Role::Operator);
-pub const EDITOR: Option<Role> = Some(Role::Editor);
-pub const ADMIN: Option<Role> = Some(Role::Admin);
+pub const ANYONE: Option<Permit> = None;
+pub const ANY_ROLE: Option<Permit> = Some(Permit::See);
+pub const RUNNER: Option<Permit> = Some(Permit::Start);
+pub const VIEWER: Option<Permit> = Some(Permit::Inspect);
+pub const OPERATOR: Option<Permit> = Some(Permit::Operate);
+pub const EDITOR: Option<Permit> = Some(Permit::Edit);
+pub const OWNER: Option<Permit> = Some(Permit::Manage);
+pub const ADMIN: Option<Permit> = Some(Permit::Administer);
 
-pub const fn route(method: &'static str, pattern: &'static str, role: Option<Role>, about: &'static str, handler: Handler) -> Route {
+pub const fn route(method: &'static str, pattern: &'static str, permit: Option<Permit>, about: &'static str, handler: Handler) -> Route {
     Route {
         method,
         pattern,
-        role,
+        permit,
         about,
         parameters: &[],
         headers: &[],

@@ -84,7 +84,9 @@ pub fn explain_open_flow(facts: &Facts, explanation: &mut Explanation) -> Option
     explanation.evidence.push(match flow.finished_at {
         Some(at) => format!("That flow ended at {at}."),
         None => {
-            explanation.advice.push(format!("If that flow hangs: `chrono-flow run cancel {} --flow`.", root.id));
+            let has_hidden = flow.steps.iter().any(|step| step.job_id.is_none());
+            let who = if has_hidden { ", ask somebody with the role `operator` on all its steps to run" } else { "" };
+            explanation.advice.push(format!("If that flow hangs{who}: `chrono-flow run cancel {} --flow`.", root.id));
             let open = flow.steps.iter().filter(|step| step.state.is_some_and(|state| !state.is_final()));
             format!("That flow waits for {}.", listed(open.map(name)))
         }

@@ -115,6 +115,8 @@ impl Ledger {
         };
         self.configured_bytes -= bytes(&old);
         self.targets_len -= usize::from(kind == TARGET.name && old.is_some());
+        self.index_teams(kind, key);
+        self.index_holder(kind, key, old.as_deref());
         old
     }
 

@@ -9,7 +9,7 @@ use crate::packed::{Definition, Head, PackedJob};
 use crate::state::{Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::level::{LARGE_CLUSTERS, OCCURRENCES};
-use chrono_flow_model::settings::{FOLDER, LOCK};
+use chrono_flow_model::settings::{FOLDER, LOCK, POLICY, WORKER_LABELS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 
@@ -148,6 +148,7 @@ impl Ledger {
         }
         if old_head.name != head.name {
             self.rename_links(turn, write, id, old_head.name, head.name);
+            self.follow_grants(turn, id, old_head.name);
         }
         if !definition.is_enabled || enters_pause {
             self.take_back(turn, write.at, id, Reason::Paused);
@@ -182,6 +183,9 @@ impl Ledger {
         if self.level() < LARGE_CLUSTERS && self.lacks_room(definition.text.as_str().len() as u64) {
             return Some(Reply::Full);
         }
+        if let Err(unfit) = self.check_policies(id, definition) {
+            return Some(unfit.into());
+        }
         let is_early = self.decided_up_to(id) < write.beyond && !mutation::is(Mutation::ChangeNotRefused);
         (definition.is_enabled && is_early).then_some(Reply::NotYet)
     }
@@ -202,6 +206,7 @@ impl Ledger {
     pub(super) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
         let Head { id, name, updated_at, .. } = job.head();
         let hash = name_hash(name);
+        self.count_job(name, 1);
         self.configured_bytes += job.bytes() as u64;
         self.jobs_bytes += job.bytes() as u64;
         let parents = Vec::from_iter(self.parents_of(id));
@@ -225,6 +230,7 @@ impl Ledger {
     fn uncount(&mut self, old: &PackedJob) -> u64 {
         self.configured_bytes -= old.bytes() as u64;
         self.jobs_bytes -= old.bytes() as u64;
+        self.count_job(old.head().name, -1);
         name_hash(old.head().name)
     }
 
@@ -250,6 +256,7 @@ impl Ledger {
         self.names.remove(&(hash, id));
         self.jobs.remove(&id);
         self.index_ties(id, None);
+        self.follow_grants(turn, id, head.name);
         self.reset_coverage(id);
         self.forget_trouble(id);
         self.resolve_ended(write.at, incidents);
@@ -323,9 +330,16 @@ impl Ledger {
         if *kind == *FOLDER.name {
             self.put_folder(turn, &key, value.as_deref());
         }
+        if *kind == *POLICY.name || *kind == *WORKER_LABELS.name && !self.teams.policies.is_empty() {
+            turn.touch(Effect::Policy);
+        }
         let incidents = self.incidents_under(&kind, &key);
         let deadline = self.deadline_in(&kind, &key);
         self.keep(&kind, &key, value.map(Into::into));
+        self.end_unsponsored(&kind, &key);
+        if *kind == *POLICY.name {
+            self.count_jobs_of(&key);
+        }
         if deadline != self.deadline_in(&kind, &key) {
             self.watch_folder(&key);
         }

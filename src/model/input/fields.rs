@@ -121,6 +121,8 @@ impl Reader {
         let choices = form::choices(schema);
         let refuse = |allowed: String| Misfit::value(path, form::shown(&text.as_str().into()), allowed);
         Ok(match () {
+            // The name of a job may be a number, and must not become an id.
+            () if name == "job" && form::takes(schema, "integer") && form::takes(schema, "string") => None,
             () if form::takes(schema, "number") => {
                 numbers::fraction(&text).map(|number| Unit::Count.read(&text).map_or(number.into(), Value::from))
             }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::{Notify, UnixMs, limits};
+use crate::{Notify, Policy, UnixMs, limits};
 
 /// The settings of a folder.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -42,7 +42,7 @@ pub struct Pause {
 }
 
 /// A folder as the server returns it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct FolderInfo {
     /// The path of the folder, without a slash at the end.
     pub path: String,
@@ -52,6 +52,9 @@ pub struct FolderInfo {
     pub pause: Option<Pause>,
     /// The notification rules for the jobs in the folder.
     pub notify: Notify,
+    /// The limits that an admin has set for the folder. Only if there are any, and in a list only with `?policy=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Policy>,
     /// Not in responses unless it is asked for, because older clients would export it.
     #[serde(skip)]
     pub is_paused_by_hand: bool,
@@ -84,9 +87,25 @@ pub fn folders_of(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(innermost, |folder| Some(folder.rsplit_once('/')?.0))
 }
 
+/// The outermost folder of a job. Empty if it lies in none.
+pub fn top_of(name: &str) -> &str {
+    folders_of(name).last().unwrap_or_default()
+}
+
 /// Whether a job is in a folder or its subfolders.
 pub fn lies_in(name: &str, folder: &str) -> bool {
     name.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/')) && is_path(name)
+}
+
+/// Whether a path is this folder or one of its subfolders.
+pub fn is_within(path: &str, folder: &str) -> bool {
+    path == folder || lies_in(path, folder)
+}
+
+/// The innermost folder within which all these folders are.
+pub fn common_folder<'a>(paths: &[&'a str]) -> Option<&'a str> {
+    let first = *paths.first()?;
+    std::iter::once(first).chain(folders_of(first)).find(|folder| paths.iter().all(|path| is_within(path, folder)))
 }
 
 #[cfg(test)]

@@ -31,13 +31,13 @@ impl Target {
         self.folders.is_empty() || self.folders.iter().any(|folder| lies_in(name, folder))
     }
 
-    /// Whether the target takes all messages of this namer. Those about the cluster are about no job, so every target takes them.
+    /// Whether the target takes all messages of this namer. Those about the cluster go to any target of an admin.
     pub fn serves(&self, namer: &Namer) -> bool {
         match namer {
             Namer::Job(name) => self.serves_job(name),
             Namer::Folder(path) => self.serves_job(path) || self.folders.contains(path),
             Namer::AllJobs => self.folders.is_empty(),
-            Namer::Cluster => true,
+            Namer::Cluster => self.owner.is_none(),
         }
     }
 

@@ -50,7 +50,7 @@ pub struct Target {
     /// The kind of the target.
     pub kind: TargetKind,
     /// The URL of the target. It is not shown again. `email`: `smtps://USER:PASSWORD@HOST`, or `smtp://` with STARTTLS.
-    /// `{"secret": "NAME"}` reads a file in the `--secrets-dir` of the controllers.
+    /// `{"secret": "NAME"}` reads a file in the `--secrets-dir` of the controllers, or else a stored secret.
     #[schemars(schema_with = "secret")]
     pub url: Option<EnvValue>,
     /// `webhook`: the key that signs the messages, `whsec_…`. Without it, the server creates a key, and shows it once. `pagerduty`: the
@@ -73,6 +73,11 @@ pub struct Target {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::GRANTS_MAX), inner(length(min = 1, max = limits::NAME_CHARS_MAX)))]
     pub folders: Vec<Box<str>>,
+    /// The folder whose owners manage the target. It then uses only stored secrets and jobs of this folder, and public addresses. The
+    /// server sets it for a target that an owner creates. The list of targets has it only with `owner=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
+    pub owner: Option<Box<str>>,
 }
 
 /// The notifications for all jobs and for the cluster.
@@ -180,7 +185,7 @@ impl TargetKind {
 impl Default for Target {
     fn default() -> Target {
         let (kind, output_lines) = (TargetKind::default(), limits::OUTPUT_LINES_DEFAULT);
-        Target { kind, url: None, key: None, from: None, to: Vec::new(), job: None, output_lines, folders: Vec::new() }
+        Target { kind, url: None, key: None, from: None, to: Vec::new(), job: None, output_lines, folders: Vec::new(), owner: None }
     }
 }
 

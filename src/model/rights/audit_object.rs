@@ -58,7 +58,21 @@ impl fmt::Display for AuditObject<'_> {
     }
 }
 
+/// A path has no empty parts, so it never contains this.
+const OF_FOLDER: &str = " // ";
+
+/// The object for a token or a target of an owner. It names the folder, because the record outlives them.
+pub fn of_owner(object: impl fmt::Display, folder: Option<&str>) -> String {
+    folder.map_or_else(|| object.to_string(), |folder| format!("{object}{OF_FOLDER}{folder}"))
+}
+
 impl AuditRecord {
+    /// The folder that [`of_owner`] has added.
+    #[doc(hidden)]
+    pub fn owner(&self) -> Option<&str> {
+        self.object.rsplit_once(OF_FOLDER).map(|(_, folder)| folder)
+    }
+
     /// The parts of the object. None if the action has a plain name as its object.
     #[doc(hidden)]
     pub fn parts(&self) -> Option<AuditObject<'_>> {

@@ -284,7 +284,7 @@ mod tests {
     fn grants_add_up_and_a_rule_of_a_later_version_has_none() {
         let alice = who(json!({"sub": "7", "groups": "ops"}));
         let (one, other) = (rule(json!({"group": "ops"})), rule(json!({"person": "7"})));
-        assert_eq!(granted(&[one, other], &alice), [Grant { role: Role::Viewer, folder: None }]);
+        assert_eq!(granted(&[one, other], &alice), [Grant::on_folder(Role::Viewer, None)]);
         let later = json!({"group": "ops", "only_on_mondays": true, "grants": [{"role": "admin"}]});
         assert!(serde_json::from_value::<AccessRule>(later).is_err());
     }

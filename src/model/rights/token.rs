@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{Grant, UnixMs};
+use crate::jobs::folder::split;
+use crate::{Grant, Reach, Sponsor, UnixMs};
 
 pub const PREFIX: &str = "cflow_";
 pub(crate) const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -37,12 +38,38 @@ pub struct Token {
     /// list is complete, so that revoking one of them hides none of the others. None for sessions, and for tokens from release 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub makers: Option<Vec<Box<str>>>,
+    /// For a token that an owner has created, and for the session of a person who is an owner. It ends with each of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sponsors: Vec<Sponsor>,
 }
 
 impl Token {
     /// Whether this is a browser session.
     pub fn is_session(&self) -> bool {
         self.session_of.is_some() || self.subject.is_some()
+    }
+
+    /// Whether an owner has created it, and no admin.
+    #[doc(hidden)]
+    pub fn is_from_owner(&self) -> bool {
+        !self.sponsors.is_empty() && !self.is_session()
+    }
+
+    /// Whether it ends with the token that has this id, or when the person with this name is signed out everywhere.
+    #[doc(hidden)]
+    pub fn ends_with(&self, maker: &str) -> bool {
+        self.sponsors.iter().any(|sponsor| matches!(sponsor, Sponsor::Token(own) | Sponsor::Identity { name: own, .. } if **own == *maker))
+    }
+
+    /// The folder of each grant. It is empty for one outside of all folders.
+    #[doc(hidden)]
+    pub fn folders(&self) -> Vec<&str> {
+        let folders = self.grants.iter().map(|grant| match grant.reach() {
+            Reach::Folder(path) => path,
+            Reach::Job(_, name) => split(name).0,
+            Reach::Everything | Reach::Nothing => "",
+        });
+        folders.collect()
     }
 
     /// Whether `maker` took part in creating this token. `known` is the token with this id, if there is one.
@@ -168,6 +195,7 @@ mod tests {
             session_of: None,
             subject: None,
             makers: None,
+            sponsors: Vec::new(),
         };
         assert!(token.has_secret("right"));
         assert!(!token.has_secret("wrong") && !token.has_secret(""));

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use serde::Serialize;
 
-use crate::Role;
+use crate::Permit;
 
 /// A kind of setting with values of type `V`. The writer `W` is [`Server`] or [`Users`].
 pub struct Setting<V: ?Sized, W> {
@@ -71,16 +71,16 @@ impl Users {
 pub enum Right {
     Admin,
     /// The key is a folder.
-    OnFolder(Role),
+    OnFolder(Permit),
     /// The object has a name like that of a job, and lies in the folder of that name.
-    OnName(Role),
+    OnName(Permit),
 }
 
 impl Right {
-    pub fn role(self) -> Role {
+    pub fn permit(self) -> Permit {
         match self {
-            Right::Admin => Role::Admin,
-            Right::OnFolder(role) | Right::OnName(role) => role,
+            Right::Admin => Permit::Administer,
+            Right::OnFolder(permit) | Right::OnName(permit) => permit,
         }
     }
 }

@@ -2,15 +2,16 @@
 
 use std::marker::PhantomData;
 
-use crate::level::{CALENDARS, FLOWS};
+use crate::level::{CALENDARS, FLOWS, TEAMS};
 use crate::notifications::health::Health;
 use crate::rights::folder_change;
 use crate::schedule::ZoneRules;
+use crate::secrets::StoredSecret;
 use crate::trouble::Finding;
 use crate::worker::Absence;
 use crate::{
-    AccessRule, Announcements, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Revision, Role, RunId, SkipOrder,
-    Target, Token, Trigger, UnixMs,
+    AccessRule, Accounts, Announcements, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Permit, Policy, Revision,
+    RunId, SkipOrder, Target, Token, Trigger, UnixMs,
 };
 
 use super::definition::{AnySetting, Backup, Document, Right, Server, Setting, Users};
@@ -29,7 +30,7 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// By name.
+    /// By name. Owners also change those of their folders.
     TARGET: Target = "target", level: 3, backup: Backup::Whole, Users {
         right: Right::Admin,
         set: ("set_target", "save target"),
@@ -52,33 +53,47 @@ kinds! {
     }
     /// By path.
     FOLDER: Folder = "folder", level: 3, backup: Backup::Whole, Users {
-        right: Right::OnFolder(Role::Operator),
+        right: Right::OnFolder(Permit::Operate),
         set: (folder_change::ACTION, "change folder"),
         delete: (folder_change::ACTION, "change folder"),
         document: Some(Document::Folder),
     }
+    /// By path. It is no part of `FOLDER`, which operators and older programs replace.
+    POLICY: Policy = "policy", level: TEAMS, backup: Backup::Whole, Users {
+        right: Right::Admin,
+        set: ("set_policy", "set the policy of folder"),
+        delete: ("delete_policy", "delete the policy of folder"),
+        document: None,
+    }
     /// By name.
     LOCK: Lock = "lock", level: FLOWS, backup: Backup::Whole, Users {
-        right: Right::OnName(Role::Editor),
+        right: Right::OnName(Permit::Edit),
         set: ("set_lock", "save lock"),
         delete: ("delete_lock", "delete lock"),
         document: Some(Document::Lock),
     }
     /// One for each revision of a calendar.
     CALENDAR: CalendarRevision = "calendar", level: CALENDARS, backup: Backup::Whole, Users {
-        right: Right::OnName(Role::Editor),
+        right: Right::OnName(Permit::Edit),
         set: ("set_calendar", "save calendar"),
         delete: ("delete_calendar", "delete calendar"),
         document: Some(Document::Calendar),
     }
     /// By job and instant. The right goes by the name of the job.
     SKIP: SkipOrder = "skipped run", level: CALENDARS, backup: Backup::Whole, Users {
-        right: Right::OnName(Role::Operator),
+        right: Right::OnName(Permit::Operate),
         set: ("skip_run", "skip a run of job"),
         delete: ("undo_skip", "undo a skip of job"),
         document: None,
     }
-    /// By id. People also begin and end their own sessions.
+    /// By path. It has no document, because a document would need its value.
+    SECRET: StoredSecret = "secret", level: crate::level::TEAMS, backup: Backup::Whole, Users {
+        right: Right::OnName(Permit::Edit),
+        set: ("set_secret", "save secret"),
+        delete: ("delete_secret", "delete secret"),
+        document: None,
+    }
+    /// By id. People also begin and end their own sessions, and owners manage the tokens of their folders.
     TOKEN: Token = "token", level: 3, backup: Backup::Credential, Users {
         right: Right::Admin,
         set: ("make_token", "create token"),
@@ -132,6 +147,8 @@ kinds! {
     UNREADABLE_JOBS: str = "unreadable jobs", level: 2, backup: Backup::Never, Server {}
     /// By the UUID of a data directory: for how many milliseconds commands outlive its worker.
     KEEPS_RUNS: u32 = "keeps_runs", level: 2, backup: Backup::Never, Server {}
+    /// By the UUID of a data directory: the users of its worker.
+    ACCOUNTS: Accounts = "accounts of worker", level: 2, backup: Backup::Never, Server {}
     /// By number: a sealed record that waits for the database.
     AUDIT_RECORD: str = "audit", level: 3, backup: Backup::Never, Server {}
     /// The number and the hash of the newest record.

@@ -15,7 +15,7 @@ use crate::tls::trust::{self, Check, Trust};
 use super::failure::{Cause, Failure};
 use super::proxy::{Protocol, Proxies, Proxy};
 use super::reach::Allowed;
-use super::tcp::{Stream, connect_tcp, resolve};
+use super::tcp::{Stream, allowed_addresses, connect_tcp, resolve};
 use super::tunnel;
 
 /// How long the check of a name may take before a proxy gets it. Behind a proxy, name servers often don't answer at all.
@@ -65,8 +65,9 @@ impl Dialer {
             let stream: Stream = match &proxy {
                 None => Box::new(connect_tcp(host, port, self.allowed).await?),
                 Some(proxy) => {
+                    let host = &self.for_proxy(host).await?;
                     let stream = self.to_proxy(proxy, host).await?;
-                    if is_relayed(proxy, scheme) { stream } else { tunnel::open(stream, proxy, host, port).await? }
+                    if self.is_relayed(proxy, scheme) { stream } else { tunnel::open(stream, proxy, host, port).await? }
                 }
             };
             if is_secure { self.secure(stream, host).await } else { Ok(stream) }
@@ -86,6 +87,18 @@ impl Dialer {
         let parts = address.rsplit_once(':').and_then(|(host, port)| Host::parse(host).ok().zip(port.parse().ok()));
         let (host, port) = parts.ok_or_else(|| Cause::Invalid.with(format!("{address} is not HOST:PORT")))?;
         self.connect("tunnel", &host, port, false).await
+    }
+
+    /// The host that a proxy is asked for. If it resolves a name by itself, it may find another address than the one that was checked.
+    async fn for_proxy(&self, host: &Host) -> Result<Host, Failure> {
+        if self.allowed != Allowed::OnlyPublic {
+            return Ok(host.clone());
+        }
+        let addresses = allowed_addresses(host, 0, self.allowed).await?;
+        Ok(match addresses.iter().find(|address| address.is_ipv4()).unwrap_or(&addresses[0]).ip() {
+            IpAddr::V4(ip) => Host::Ipv4(ip),
+            IpAddr::V6(ip) => Host::Ipv6(ip),
+        })
     }
 
     /// Connects to the proxy for `host`. The proxy comes from the operator, so it may have any address. A name that only the proxy can
@@ -133,9 +146,25 @@ impl Dialer {
         let trust = Trust::system().map_err(|error| Cause::Untrusted.with(format!("{error:#}")))?;
         Ok(self.tls.get_or_init(|| Arc::new(trust.client(Check::Name))).clone())
     }
+
+    /// Whether the proxy reads each request. Proxies usually allow tunnels only to port 443, so plain HTTP uses none if it can.
+    pub(super) fn is_relayed(&self, proxy: &Proxy, scheme: &str) -> bool {
+        scheme == "http" && matches!(proxy.protocol, Protocol::Http | Protocol::Https) && self.allowed != Allowed::OnlyPublic
+    }
 }
 
-/// Whether the proxy reads each request. Proxies usually allow tunnels only to port 443, so plain HTTP uses none.
-pub(super) fn is_relayed(proxy: &Proxy, scheme: &str) -> bool {
-    scheme == "http" && matches!(proxy.protocol, Protocol::Http | Protocol::Https)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It makes no connection.
+    #[tokio::test]
+    async fn for_an_owner_a_proxy_gets_only_an_address_that_was_checked() {
+        let dialer = Dialer::new(CHECK_MAX).allowing(Allowed::OnlyPublic);
+        let name = |text: &str| Host::Domain(text.to_owned());
+        assert_eq!(dialer.for_proxy(&name("1.2.3.4")).await, Ok(Host::Ipv4([1, 2, 3, 4].into())));
+        for private in ["localhost", "127.1", "::ffff:127.0.0.1"] {
+            assert!(dialer.for_proxy(&name(private)).await.unwrap_err().text.contains("is not a public address"), "{private}");
+        }
+    }
 }

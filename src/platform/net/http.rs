@@ -18,7 +18,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use url::Host;
 
 use super::address::{Address, basic};
-use super::dial::{Dialer, is_relayed};
+use super::dial::Dialer;
 use super::failure::{Cause, Failure};
 use super::proxy::Proxy;
 use super::tcp::Stream;
@@ -156,7 +156,7 @@ impl Dialer {
     /// The proxy that reads the requests for `uri`.
     fn relay(&self, uri: &Uri) -> Result<Option<Proxy>, Failure> {
         let scheme = uri.scheme_str().unwrap_or_default();
-        Ok(self.proxies.choose(scheme, &host(uri)?)?.filter(|proxy| is_relayed(proxy, scheme)))
+        Ok(self.proxies.choose(scheme, &host(uri)?)?.filter(|proxy| self.is_relayed(proxy, scheme)))
     }
 }
 

@@ -35,16 +35,21 @@ pub(super) async fn resolve(host: &Host, port: u16) -> Result<Vec<SocketAddr>, F
     })
 }
 
-/// Connects to the allowed address of a host that answers first. It uses no proxy, and has no timeout of its own.
-pub async fn connect_tcp(host: &Host, port: u16, allowed: Allowed) -> Result<TcpStream, Failure> {
+/// At least one address.
+pub(super) async fn allowed_addresses(host: &Host, port: u16, allowed: Allowed) -> Result<Vec<SocketAddr>, Failure> {
     let (name, mut refusal) = (host.to_string(), None);
     let mut addresses = resolve(host, port).await?;
     addresses.retain(|address| allowed.refusal(&name, address.ip()).map(|why| refusal.get_or_insert(why)).is_none());
     if addresses.is_empty() {
         return Err(Cause::Unreachable.with(refusal.unwrap_or_else(|| format!("{name} has no address"))));
     }
-    let stream = race(alternate(addresses), TcpStream::connect).await;
-    let stream = stream.map_err(|error| Failure::unreachable(format_args!("{name}:{port}"), error))?;
+    Ok(addresses)
+}
+
+/// Connects to the allowed address of a host that answers first. It uses no proxy, and has no timeout of its own.
+pub async fn connect_tcp(host: &Host, port: u16, allowed: Allowed) -> Result<TcpStream, Failure> {
+    let stream = race(alternate(allowed_addresses(host, port, allowed).await?), TcpStream::connect).await;
+    let stream = stream.map_err(|error| Failure::unreachable(format_args!("{host}:{port}"), error))?;
     // Without it, requests are only slower.
     let _ = stream.set_nodelay(true);
     Ok(stream)

@@ -4,10 +4,10 @@ use maud::{Markup, html};
 
 use crate::time::Clock;
 use crate::widgets::{copyable, icon, input, plural, prose, select, warnings};
-use chrono_flow_model::Warning;
+use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::rights::identity::host;
 use chrono_flow_model::rights::token;
-use chrono_flow_model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
+use chrono_flow_model::{AccessRule, Grant, Permit, Reach, Rights, Role, Token, UnixMs, Warning};
 
 /// A choice in the list `kind` of a form, with the label and the hint of a field for that choice.
 pub(super) type Wording = (&'static str, &'static str, &'static str);
@@ -30,16 +30,20 @@ pub(super) fn shown_once(about: &Markup, secret: &str) -> Markup {
     html! { div.notice.ready role="status" data-once { (icon("succeeded")) div { p { (about) } (copyable(secret)) } } }
 }
 
-fn role_on_folder(folder: Option<&str>) -> Markup {
+/// `own` is the role of the reader.
+fn role_on_folder(own: Role, folder: Option<&str>) -> Markup {
     let words = |role: Role| match role {
         Role::Viewer => "viewer: sees jobs and runs",
         Role::Operator => "operator: also runs and pauses jobs",
         Role::Editor => "editor: also creates and changes jobs",
+        Role::Runner => "runner: only sees and starts jobs",
+        Role::Owner => "owner: also manages tokens and targets",
         Role::Admin => "admin: may do everything",
     };
     html! {
-        (select("role", "Role", Role::Viewer.name(), &Role::ALL.map(|role| (role.name(), words(role)))))
-        (input("folder", "Folder", folder.unwrap_or_default(), "The role applies to this folder and its subfolders. Empty: to everything."))
+        (select("role", "Role", Role::Viewer.name(), &Vec::from_iter(own.permits().roles().map(|role| (role.name(), words(role))))))
+        (input("folder", "Folder", folder.unwrap_or_default(), &format!("The role applies to this folder and its subfolders.{}", if own == Role::Admin { " Empty: to everything." } else { "" })))
+        (input("job", "Only this job", "", "Its whole name. The role then applies to this job instead of a folder, until the job moves or is deleted."))
     }
 }
 
@@ -99,6 +103,8 @@ pub struct TokensPage<'a> {
     pub offered: &'a [(String, Token)],
     /// The likely mistakes in the new token.
     pub warnings: &'a [Warning],
+    /// The rights of a reader who is no admin.
+    pub owner: Option<&'a Rights>,
 }
 
 pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
@@ -110,7 +116,7 @@ pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
     html! {
         main #main.settings {
             header.title { h1 { "Tokens" } }
-            p.lead { "Tokens for the API and for these pages. The user that runs the server needs no token on the same machine." }
+            p.lead { "Tokens for the API and for these pages. " @if page.owner.is_some() { "Those that you create end no later than your own role." } @else { "The user that runs the server needs no token on the same machine." } }
             (warnings(page.warnings))
             @if let Some(made) = page.made {
                 @let expiry = expires_at.map(|at| format!(" Expires: {} {}.", clock.when(at), clock.zone_words()));
@@ -122,14 +128,17 @@ pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
             } @else {
                 table.rows.nodes {
                     thead { tr { th { "Name" } th { "Role" } th { "Expires (" (clock.zone_words()) ")" } th.wide { "Created by" } th.wide { "Id" } th { span.hidden { "Change" } } } }
-                    tbody { @for (id, token) in page.tokens { (row(id, token, clock)) } }
+                    tbody { @for (id, token) in page.tokens { (row(id, token, page.owner.is_none() || token.is_from_owner(), clock)) } }
                 }
             }
             h2 { "New token" }
             form.fields.two method="post" action="/ui/tokens" {
                 (input("name", "Name", "", "Such as its user. The audit shows it for each change."))
                 (select("days", "Expires", "90", &[("90", "in 90 days"), ("1", "in a day"), ("30", "in 30 days"), ("365", "in a year")]))
-                (role_on_folder(None))
+                @match page.owner.map(|rights| rights.with(Permit::Manage)) {
+                    Some(own) => { (role_on_folder(Role::Owner, own.grants().iter().find_map(|grant| grant.folder.as_deref()))) }
+                    None => { (role_on_folder(Role::Admin, None)) }
+                }
                 p.actions.full { button.primary name="make" value="yes" { "Create a token" } }
             }
         }
@@ -138,17 +147,18 @@ pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
 
 fn offer(page: &TokensPage) -> Markup {
     let ((button, key), count) = (page.revoking, page.offered.len());
+    let have_no_choice = page.offered.iter().all(|(_, token)| token.ends_with(key));
     let name = page.tokens.iter().find(|(known, _)| known == key).map_or(key, |(_, token)| &token.name);
     html! {
         main #main.prose {
             div.empty {
                 h1 { "Also revoke the tokens that " bdi { (name) } " has created?" }
                 ul { @for (id, token) in page.offered { li { b { bdi { (token.name) } } " " code { (id) } ": " (words(&token.grants)) } } }
-                p { "They were created directly, or through each other. They work until you revoke them, or until they expire." }
+                p { "They were created directly, or through each other. " @if have_no_choice { "The tokens of an owner end with the owner." } @else { "They work until you revoke them, or until they expire." } }
                 form.actions method="post" action="/ui/tokens" {
                     input type="hidden" name=(button) value=(key);
                     button.primary name="cascade" value="yes" { "Revoke " (count) (plural(count, " token", " tokens")) " too" }
-                    button name="cascade" value="no" { "Revoke only " bdi { (name) } }
+                    @if !have_no_choice { button name="cascade" value="no" { "Revoke only " bdi { (name) } } }
                     a.button href="/ui/tokens" { "Cancel" }
                 }
             }
@@ -156,7 +166,7 @@ fn offer(page: &TokensPage) -> Markup {
     }
 }
 
-fn row(id: &str, token: &Token, clock: &Clock) -> Markup {
+fn row(id: &str, token: &Token, may_revoke: bool, clock: &Clock) -> Markup {
     let is_over = token.expires_at <= clock.now();
     html! {
         tr {
@@ -168,7 +178,7 @@ fn row(id: &str, token: &Token, clock: &Clock) -> Markup {
             td.end {
                 form.actions method="post" action="/ui/tokens" {
                     @if token.subject.is_some() { button name="person" value=(token.name) { "Sign out everywhere" } }
-                    button name="revoke" value=(id) { @if token.is_session() { "Sign out" } @else { "Revoke" } }
+                    @if may_revoke { button name="revoke" value=(id) { @if token.is_session() { "Sign out" } @else { "Revoke" } } } @else { span.muted { "from an admin" } }
                 }
             }
         }
@@ -176,8 +186,7 @@ fn row(id: &str, token: &Token, clock: &Clock) -> Markup {
 }
 
 fn words(grants: &[Grant]) -> String {
-    let one = |grant: &Grant| format!("{} on {}", grant.role.name(), grant.folder.as_deref().unwrap_or("everything"));
-    grants.iter().map(one).collect::<Vec<_>>().join(", ")
+    grants.iter().map(Grant::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// The data of the page with access rules.
@@ -198,10 +207,11 @@ pub struct AccessPage<'a> {
 pub fn access(page: &AccessPage) -> Markup {
     let here = |grants: &[Grant]| {
         let rights = Rights::of(grants.to_vec());
-        page.folder.map_or(rights.somewhere(), |folder| rights.on_folder(folder))
+        let has_job = |folder| grants.iter().any(|grant| matches!(grant.reach(), Reach::Job(_, name) if split(name).0 == folder));
+        page.folder.is_none_or(|folder| rights.over_folder(folder).has(Permit::See) || has_job(folder))
     };
-    let rules: Vec<_> = page.rules.iter().filter(|rule| here(&rule.grants).is_some()).collect();
-    let is_listed = |token: &&Token| page.folder.is_some() && token.expires_at > page.now && here(&token.grants).is_some();
+    let rules: Vec<_> = page.rules.iter().filter(|rule| here(&rule.grants)).collect();
+    let is_listed = |token: &&Token| page.folder.is_some() && token.expires_at > page.now && here(&token.grants);
     let tokens: Vec<_> = page.tokens.iter().map(|(_, token)| token).filter(is_listed).collect();
     let who: &[Wording] = &[
         ("group", "Group", "Its name at the identity provider."),
@@ -248,7 +258,7 @@ pub fn access(page: &AccessPage) -> Markup {
                 (field_of_kinds("who", "", who))
                 (field_of_kinds("issuer", "", &[("program", "Issuer of its ID tokens", "Such as `https://token.actions.githubusercontent.com`.")]))
                 (field_of_kinds("claims", "", &[("program", "Claims that it must have", "Such as `repository=shop/jobs, ref=refs/heads/main`.")]))
-                (role_on_folder(page.folder))
+                (role_on_folder(Role::Admin, page.folder))
                 p.actions.full { button.primary { "Grant" } }
             }
         }

@@ -80,7 +80,7 @@ pub fn page(page: &AuditPage, clock: &Clock) -> Markup {
     html! {
         main #main {
             header.title { h1 { "Audit" } }
-            p.lead { "All changes with their authors. " code { "chrono-flow audit verify" } " checks that nobody has changed or removed a record." }
+            p.lead { "All changes with their authors. " span data-needs="admin" { code { "chrono-flow audit verify" } " checks that nobody has changed or removed a record." } }
             (form(page.filters, clock))
             @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
             @if page.is_from_ledger { div.notice.skipped role="status" { (icon("skipped")) p { "The database is unreachable, so older records are missing." } } }

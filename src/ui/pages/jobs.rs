@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use crate::charts::{Day, Hours, strip};
 use crate::time::Clock;
 use crate::widgets::{button, icon, mark, name, number, plural, prose, query_value, state, unfold};
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::order::{JobOrder, SortBy, name_key};
 use chrono_flow_model::{Deadline, FolderInfo, Job, Occurrence, Run, UnixMs};
@@ -14,6 +15,7 @@ use chrono_flow_model::{Deadline, FolderInfo, Job, Occurrence, Run, UnixMs};
 use super::job::{in_short, schedule};
 use super::occurrences;
 use super::overview::deadlines;
+use super::policy;
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
@@ -46,6 +48,8 @@ pub struct JobsPage<'a> {
     /// Whether this is the first page of the list.
     pub is_first: bool,
     pub folder: &'a str,
+    /// The policies that apply to that folder.
+    pub policies: Vec<PolicyInfo>,
     pub name: &'a str,
     pub label: &'a str,
     /// The state of the last run, or `bad`.
@@ -83,6 +87,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                         @let folder = query_value(page.folder);
                         @if !page.folder.is_empty() {
                             a.button data-needs="editor" href={ "/ui/folder?folder=" (folder) } { "Notifications" }
+                            a.button data-needs="admin" href=(policy::address(page.folder)) { "Policy" }
                             a.button data-needs="admin" href={ "/ui/access?folder=" (folder) } { "Access" }
                         }
                         a.button data-needs="editor" href={ "/ui/import?folder=" (folder) } { "Import…" }
@@ -90,6 +95,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                         a.button.primary data-needs="editor" href={ "/ui/new?folder=" (folder) } { (icon("plus")) "New job" }
                     }
                 }
+                @if !page.policies.is_empty() { div data-live="policies" { (policy::summary(page.folder, &page.policies)) } }
                 form.filters action="/ui/jobs" role="search" aria-label="Filter jobs" {
                     input type="hidden" name="folder" value=(page.folder);
                     input type="search" name="name" value=(page.name) placeholder="Name contains" aria-label="Name contains";
@@ -108,7 +114,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     // Enter in a checkbox presses the first button of its form. Outside of a dialog, this one does nothing.
                     button hidden formmethod="dialog" {}
                     div data-live="jobs" { (table(page, clock)) }
-                    div.bulk data-needs="operator" role="group" aria-label="Selected jobs" {
+                    div.bulk data-needs="runner" role="group" aria-label="Selected jobs" {
                         p { "Selected jobs" }
                         button name="do" value="run" { (icon("run")) "Run now" }
                         button name="do" value="pause" { (icon("paused")) "Pause" }

@@ -6,7 +6,7 @@ use crate::time::Clock;
 use crate::widgets::{icon, input, mark, plural, prose, query_value, select, warnings};
 use chrono_flow_api::warnings::settings::of_target;
 use chrono_flow_model::notifications::target::HIDDEN;
-use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Target, TargetKind, limits};
+use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Permit, Rights, Target, TargetKind, limits};
 
 use super::access::{Wording, field_of_kinds, shown_once};
 
@@ -36,10 +36,18 @@ pub struct TargetsPage<'a> {
     pub news: Option<(bool, &'a str)>,
     /// The news has a key that is shown only once. It ends with the key, in backticks.
     pub has_key: bool,
+    /// The rights of a reader who is no admin.
+    pub owner: Option<&'a Rights>,
 }
 
 pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
     let (name, draft) = page.draft;
+    let owned = page.owner.map(|rights| rights.with(Permit::Manage));
+    let manages = |target: &Target| {
+        owned.as_ref().is_none_or(|own| target.owner.as_deref().is_some_and(|it| own.over_folder(it).has(Permit::Manage)))
+    };
+    let owner = owned.as_ref().map(|own| own.grants().iter().find_map(|grant| grant.folder.clone()).unwrap_or_default());
+    let new = Target { folders: Vec::from_iter(owner.clone()), owner, ..draft.clone() };
     html! {
         main #main.settings {
             @if name.is_empty() {
@@ -47,16 +55,16 @@ pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
                 p.lead { "A target gets a message when a job fails, does not run or takes too long, and when it works again. Jobs and folders choose their targets." }
                 (news(page))
                 @if page.targets.is_empty() {
-                    div.empty { h2 { "There are no notification targets yet" } p { "Create a target below. Then use it for all jobs." } }
+                    div.empty { h2 { "There are no notification targets yet" } p { "Create a target below. Then use it for " @if page.owner.is_some() { "your folder." } @else { "all jobs." } } }
                 } @else {
                     table.rows.nodes {
                         thead { tr { th { "Target" } th { "Kind" } th { "State" } th { span.hidden { "Note" } } th { span.hidden { "Change" } } } }
-                        tbody { @for (name, target, standing) in page.targets { (row(name, target, standing, clock)) } }
+                        tbody { @for (name, target, standing) in page.targets { (row(name, target, standing, manages(target), clock)) } }
                     }
                 }
                 div.halves {
-                    section { h2 { "New target" } (form(name, draft)) }
-                    section { h2 { "For all jobs and the cluster" } (everything(page)) }
+                    section { h2 { "New target" } (form(name, &new)) }
+                    @if page.owner.is_none() { section { h2 { "For all jobs and the cluster" } (everything(page)) } }
                 }
             } @else {
                 p.crumbs { a href="/ui/targets" { "Notifications" } }
@@ -92,10 +100,10 @@ fn kind_words(kind: TargetKind) -> &'static str {
     }
 }
 
-fn row(name: &str, target: &Target, standing: &DeliveryState, clock: &Clock) -> Markup {
+fn row(name: &str, target: &Target, standing: &DeliveryState, is_managed: bool, clock: &Clock) -> Markup {
     html! {
         tr {
-            td { b { (name) } }
+            td { b { (name) } @if let Some(owner) = &target.owner { " " span.muted { "of the owners of " bdi { (owner) } } } }
             td { (kind_words(target.kind)) @if !target.folders.is_empty() { " " span.muted { "only for " bdi { (target.folders.join(", ")) } } } }
             td {
                 @if standing.failing_since.is_some() { (mark("failed", "Failing")) }
@@ -110,10 +118,12 @@ fn row(name: &str, target: &Target, standing: &DeliveryState, clock: &Clock) -> 
                 @if standing.given_up > 0 { " " (standing.given_up) (plural(standing.given_up, " message was dropped.", " messages were dropped.")) }
             }
             td.end {
-                form.actions method="post" action="/ui/targets" {
-                    button name="test" value=(name) { "Test" }
-                    a.button href={ "/ui/targets?target=" (query_value(name)) } { "Edit" }
-                    button name="delete" value=(name) { "Delete" }
+                @if is_managed {
+                    form.actions method="post" action="/ui/targets" {
+                        button name="test" value=(name) { "Test" }
+                        a.button href={ "/ui/targets?target=" (query_value(name)) } { "Edit" }
+                        button name="delete" value=(name) { "Delete" }
+                    }
                 }
             }
         }
@@ -143,8 +153,11 @@ fn form(name: &str, target: &Target) -> Markup {
             (field_of_kinds("to", &target.to.join(", "), &[("email", "Recipients", "Addresses, separated by commas.")]))
             (field_of_kinds("job", job, &[("job", "Job to run", "Its name. It finds the message in its environment.")]))
             (input("output_lines", "Lines of output", &target.output_lines.to_string(), "A message contains this many of the last lines of the run."))
-            (input("folders", "Only for these folders", &target.folders.join(", "), "Separated by commas. Empty: all jobs may use the target."))
-            small { (prose(r#"No page shows an address or a key again. In their place, `{"secret": "NAME"}` reads a file in `--secrets-dir`."#)) }
+            (input("folders", "Only for these folders", &target.folders.join(", "), if target.owner.is_some() { "Separated by commas." } else { "Separated by commas. Empty: all jobs may use the target." }))
+            small {
+                (prose(r#"No page shows an address or a key again. In their place, `{"secret": "NAME"}` reads "#))
+                (prose(if target.owner.is_some() { "a stored secret of the folder. The address must be public." } else { "a file in `--secrets-dir`, or a stored secret." }))
+            }
             p.actions {
                 button.primary name="set" value="yes" { "Save the target" }
                 @if !name.is_empty() { a.button href="/ui/targets" { "Cancel" } }

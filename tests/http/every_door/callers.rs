@@ -9,6 +9,7 @@ use crate::wait::{now_ms, wait_until_ms};
 /// Makes the request look like one from another machine, because this header comes from a proxy.
 pub const PASSED_ON: (&str, &str) = ("x-forwarded-for", "192.0.2.7");
 pub const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");
+pub const NEIGHBOUR: &str = "an editor of another job in a";
 
 /// A caller with its roles: on folder `a`, on any folder, and on everything.
 pub struct Somebody {
@@ -23,12 +24,17 @@ fn make(api: &Api, body: Value) -> String {
     api.call("POST", "/tokens", &[], Some(&body.to_string())).expect(201)["token"].as_str().unwrap().to_owned()
 }
 
-fn with_role(api: &Api, role: &str, folder: Option<&str>) -> String {
+pub fn with_role(api: &Api, role: &str, folder: Option<&str>) -> String {
     make(api, json!({"name": "t", "grants": [{"role": role, "folder": folder}]}))
 }
 
 fn bearer(token: &str) -> (&'static str, String) {
     ("authorization", format!("Bearer {token}"))
+}
+
+pub fn on_job(api: &Api, role: Role, job: i64) -> Somebody {
+    let header = bearer(&make(api, json!({"name": "t", "grants": [{"role": role, "job": job}]})));
+    Somebody { who: "one job", header, on_a: Some(role), somewhere: Some(role), everywhere: None }
 }
 
 fn strangers(api: &Api) -> Vec<Somebody> {
@@ -68,6 +74,16 @@ pub fn everybody(api: &Api, origin: &str) -> Vec<Somebody> {
             all.extend([of(Some("a"), role, None), of(Some("b"), None, None)]);
         }
     }
+    let on = |role: Role, folder: Option<&str>| Somebody {
+        who: role.name(),
+        header: bearer(&with_role(api, role.name(), folder)),
+        on_a: (folder != Some("b")).then_some(role),
+        somewhere: Some(role),
+        everywhere: folder.is_none().then_some(role),
+    };
+    all.extend([on(Role::Runner, None), on(Role::Runner, Some("b")), on(Role::Owner, Some("a")), on(Role::Owner, Some("b"))]);
+    let neighbour = api.create_manual("a/neighbour", "true")["id"].as_i64().unwrap();
+    all.push(Somebody { who: NEIGHBOUR, on_a: None, ..on_job(api, Role::Editor, neighbour) });
     let signed_in =
         api.form("/ui/sign-in", &[PASSED_ON, FORM, ("origin", origin)], &format!("token={}", with_role(api, "editor", Some("a"))));
     let cookie = signed_in.header("set-cookie").unwrap().split(';').next().unwrap().to_owned();

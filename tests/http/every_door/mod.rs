@@ -10,7 +10,7 @@ use chrono_flow_test_support::api::{Api, Response};
 use chrono_flow_test_support::server::Place;
 use serde_json::json;
 
-use callers::{FORM, PASSED_ON, Somebody, everybody};
+use callers::{FORM, NEIGHBOUR, PASSED_ON, Somebody, everybody, on_job};
 use objects::{Objects, chat, send};
 use requests::{Body, is_list, request};
 
@@ -25,6 +25,11 @@ const IMPOSSIBLE: &[(&str, &str)] = &[
     ("POST /cluster/resume", "not on hold"),
 ];
 
+/// Besides these, a runner may read everything under `/runs`.
+const OF_RUNNERS: &str = "/whoami /jobs /jobs/by-name/{name} /jobs/{id} /jobs/{id}/runs /jobs/{id}/next /jobs/{id}/explain /jobs/{id}/flow \
+    /jobs/{id}/occurrences /jobs/{id}/deadline /jobs/{id}/skips /next /fates /occurrences /deadlines /ui/ /ui/jobs /ui/jobs/{id} \
+    /ui/jobs/{id}/definition /ui/jobs/{id}/run /ui/runs /ui/runs/{run} /ui/why";
+
 fn is_allowed(somebody: &Somebody, method: &str, pattern: &str, needed: Role) -> bool {
     let own = match pattern {
         _ if needed == Role::Admin => somebody.everywhere,
@@ -32,10 +37,16 @@ fn is_allowed(somebody: &Somebody, method: &str, pattern: &str, needed: Role) ->
         "/plan" | "/ui/plan" => somebody.everywhere,
         // An export is refused if it would lack the secrets of a job.
         "/ui/export" => somebody.somewhere.filter(|_| somebody.on_a.is_none_or(|role| role >= Role::Editor)),
+        // Its job can name the calendars of the folder.
+        "/calendars/{name}" if method == "GET" && somebody.who == NEIGHBOUR => somebody.somewhere,
         _ if is_list(method, pattern) => somebody.somewhere,
         _ => somebody.on_a,
     };
-    own >= Some(needed)
+    match (own, method) {
+        (Some(Role::Runner), "GET") => pattern.starts_with("/runs") || OF_RUNNERS.split(' ').any(|own| own == pattern),
+        (Some(Role::Runner), _) => ["/jobs/{id}/run", "/ui/do"].contains(&pattern),
+        _ => own >= Some(needed),
+    }
 }
 
 fn is_right(route: &str, somebody: &Somebody, is_allowed: bool, answer: &Response) -> bool {
@@ -60,10 +71,12 @@ fn leak(somebody: &Somebody, text: &str) -> Option<&'static str> {
 
 /// Creates one object of each kind, so that every list has something to hide.
 fn fill_lists(api: &Api) {
-    api.create_manual("started", "true");
-    send(api, "PUT", "/targets/starter", json!({"kind": "job", "job": "started"}));
+    api.create_manual("a/started", "true");
+    send(api, "PUT", "/targets/starter", json!({"kind": "job", "job": "a/started", "owner": "a", "folders": ["a"]}));
     send(api, "PUT", "/targets/ops", chat());
-    for (number, pattern) in ["/runs/{run}", "/locks/{name}", "/calendars/{name}", "/backfills/{backfill}"].into_iter().enumerate() {
+    for (number, pattern) in
+        ["/runs/{run}", "/locks/{name}", "/secrets/{path}", "/calendars/{name}", "/backfills/{backfill}"].into_iter().enumerate()
+    {
         Objects::create(api, pattern, number);
     }
 }
@@ -82,8 +95,10 @@ fn every_route_and_page_enforces_permissions() {
     for (method, pattern, needed) in routes() {
         let Some(needed) = needed else { continue };
         let route = format!("{method} {pattern}");
-        let mut untouched = None;
-        for somebody in &everybody {
+        let objects = Objects::create(&api, pattern, number + 1);
+        let runner = on_job(&api, Role::Runner, objects.job);
+        let mut untouched = Some((objects, newest_change()));
+        for somebody in [&runner].into_iter().chain(&everybody) {
             number += 1;
             let (objects, before) = untouched.get_or_insert_with(|| (Objects::create(&api, pattern, number), newest_change()));
             let headers = [FORM, PASSED_ON, ("origin", &origin), (somebody.header.0, &somebody.header.1)];
@@ -96,7 +111,9 @@ fn every_route_and_page_enforces_permissions() {
             if !is_right(&route, somebody, is_allowed, &answer) {
                 wrong.push(format!("{case} {:.300}", answer.text.rsplit("<main").next().unwrap()));
             }
-            wrong.extend(leak(somebody, &answer.text).map(|what| format!("{case} shows {what}")));
+            let lists_calendars =
+                somebody.who == NEIGHBOUR && (pattern.contains("/calendars") || ["/ui/new", "/ui/save", "/ui/export"].contains(&pattern));
+            wrong.extend(leak(somebody, &answer.text).filter(|_| !lists_calendars).map(|what| format!("{case} shows {what}")));
             if method != "GET" && is_allowed {
                 untouched = None;
             } else if method != "GET" && newest_change() != *before {

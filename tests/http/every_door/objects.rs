@@ -47,6 +47,7 @@ impl Objects {
             "{name}" if pattern.starts_with("/locks") => put("locks", encoded, json!({})),
             "{name}" if pattern.starts_with("/calendars") => put("calendars", encoded, json!({})),
             "{name}" => encoded,
+            "{path}" if pattern.starts_with("/secrets") => put("secrets", encoded, json!({"value": "example.com/hidden"})),
             "{path}" => "a".into(),
             "{at}" => of_job("skips", json!({}))["at"].as_str().unwrap().into(),
             "{run}" => {
@@ -74,10 +75,13 @@ impl Objects {
             "{worker}" => "standalone".into(),
             "{member}" => "1".into(),
             "{person}" => "nobody".into(),
-            "{token}" => id(send(api, "POST", "/tokens", json!({"name": "n", "grants": [{"role": "viewer"}]}))),
+            "{token}" => {
+                let owner = format!("Bearer {}", super::callers::with_role(api, "owner", Some("a")));
+                id(api.call("POST", "/tokens", &[("authorization", &owner)], Some(&token().to_string())).expect(201))
+            }
             "{rule}" => put("access", "ops".into(), json!({"group": "ops", "grants": [{"role": "viewer"}]})),
             "{target}" if pattern.ends_with("/test") => "starter".into(),
-            "{target}" => put("targets", "chat".into(), chat()),
+            "{target}" => put("targets", "chat".into(), chat_of_a()),
             _ if part.starts_with('{') => panic!("{pattern}: create an object for {part}"),
             _ => part.into(),
         }
@@ -91,4 +95,12 @@ pub fn leap_day() -> Value {
 /// No rule names it, so it gets no message.
 pub fn chat() -> Value {
     json!({"kind": "slack", "url": "https://example.com/hidden"})
+}
+
+pub fn chat_of_a() -> Value {
+    json!({"kind": "slack", "url": "https://example.com/hidden", "owner": "a", "folders": ["a"]})
+}
+
+pub fn token() -> Value {
+    json!({"name": "secret-token", "grants": [{"role": "viewer", "folder": "a"}]})
 }

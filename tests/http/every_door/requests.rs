@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::objects::{Objects, chat, leap_day};
+use super::objects::{Objects, chat_of_a, leap_day, token};
 
 pub enum Body {
     Form(String),
@@ -21,12 +21,13 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         ("POST", "/jobs/batch") => json!({"jobs": []}),
         ("PUT", "/jobs/{id}" | "/jobs/by-name/{name}") => written,
         ("PATCH", "/folders/{path}") => json!({"pause": null}),
-        ("PUT", "/targets/{target}") => chat(),
+        ("PUT", "/targets/{target}") => chat_of_a(),
+        ("GET", "/targets/{target}") => return ("/targets/ops".into(), Body::Json(None)),
         ("PATCH", _) => json!({"is_enabled": false}),
         ("PUT", "/folders/{path}") => json!({"pause": null}),
         ("POST", "/notifications/compare") => json!({"target": "ops", "secrets": {"url": "https://example.com/guess"}}),
         ("POST", "/schedules/preview") => json!({"schedule": "@daily"}),
-        ("POST", "/tokens") => json!({"name": "n", "grants": [{"role": "admin"}]}),
+        ("POST", "/tokens") => token(),
         ("PUT", "/access/{rule}") => json!({"group": "ops", "grants": [{"role": "viewer"}]}),
         ("POST", "/cluster/members") => json!({"id": 2, "address": "127.0.0.1:1"}),
         ("POST", "/workers/{worker}/labels") => json!({"set": {"a": "c"}}),
@@ -36,12 +37,15 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         ("POST", "/ui/save") => return (target, Body::Form(format!("name=a/new-{job}&command=true"))),
         ("POST", "/ui/import") => return (target, Body::Form("format=documents&text=name:+a/new&do=plan".into())),
         ("POST", "/ui/folder") => return (format!("{target}?folder=a"), Body::Form("notify.after_failures=2".into())),
+        ("POST", "/ui/policy") => return (format!("{target}?folder=a"), Body::Form("priority_max=9".into())),
         ("POST", "/ui/do") => return (target, Body::Form(format!("do=run&job={job}"))),
+        ("PUT", "/secrets/{path}") => json!({"value": "example.com/hidden"}),
+        ("POST", "/ui/secrets") => return (target, Body::Form(format!("path=a/new-{job}&secret_value=example.com/hidden"))),
         ("POST", "/ui/locks") => return (target, Body::Form(format!("name=a/new-{job}&max=1&per=cluster"))),
         ("POST", "/ui/calendars") => return (target, Body::Form(format!("name=a/new-{job}"))),
         ("POST", "/ui/targets") => return (target, Body::Form("test=starter".into())),
         ("POST", "/ui/access") => return (target, Body::Form("kind=group&who=ops&role=viewer".into())),
-        ("POST", "/ui/tokens") => return (target, Body::Form("name=n&role=viewer".into())),
+        ("POST", "/ui/tokens") => return (target, Body::Form("name=n&role=viewer&folder=a".into())),
         _ => json!({}),
     };
     let target = match pattern {
@@ -49,7 +53,7 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         "/ui/cluster/forget" | "/ui/cluster/labels" | "/ui/cluster/revoke" => format!("{target}?worker=standalone"),
         "/ui/cluster/remove" => format!("{target}?member=1"),
         "/runs/search" => format!("{target}?text=e"),
-        "/ui/folder" => format!("{target}?folder=a"),
+        "/ui/folder" | "/ui/policy" => format!("{target}?folder=a"),
         "/runs/{run}/output" => format!("{target}?follow=true"),
         _ => target,
     };
@@ -66,14 +70,22 @@ pub fn is_list(method: &str, pattern: &str) -> bool {
         "/deadlines",
         "/next",
         "/folders",
+        "/policies",
         "/workers",
         "/cluster",
         "/whoami",
+        "/tokens",
+        "/ui/tokens",
+        "/ui/targets",
+        "/audit",
+        "/ui/audit",
         "/schedules/preview",
         "/fates",
         "/metrics",
         "/locks",
         "/ui/locks",
+        "/secrets",
+        "/ui/secrets",
         "/calendars",
         "/ui/calendars",
         "/backfills",
@@ -82,8 +94,8 @@ pub fn is_list(method: &str, pattern: &str) -> bool {
         "/notifications",
     ];
     let pages = ["/ui/", "/ui/jobs", "/ui/runs", "/ui/why", "/ui/cluster", "/ui/new", "/ui/preview"];
-    // These check each job by itself, and answer with its result.
-    if ["/jobs/batch", "/ui/import"].contains(&pattern) {
+    // These check each object by itself, and answer with its result.
+    if ["/jobs/batch", "/ui/import", "/notifications/compare"].contains(&pattern) {
         return true;
     }
     (method == "GET" || pattern == "/schedules/preview") && (lists.contains(&pattern) || pages.contains(&pattern))

@@ -3,6 +3,7 @@
 use chrono_flow_ledger::Ledger;
 use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Judged, Watch};
 use chrono_flow_model::jobs::folder::{lies_in, split};
+use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::schedule::{LocalClock, Schedule};
 use chrono_flow_model::{Deadline, DeadlineState, JobId, OccurrenceResult, TimeOfDay, UnixMs};
 
@@ -70,7 +71,7 @@ pub struct DeadlineQuery {
 /// Those that are overdue come first, then the others by their time.
 pub fn list(ledger: &Ledger, query: &DeadlineQuery, now: UnixMs) -> Vec<Deadline> {
     let is_wanted = |job: JobId| {
-        let is_in = |folder: &String| ledger.packed_job(job).is_some_and(|job| lies_in(job.head().name, folder));
+        let is_in = |folder: &String| ledger.packed_job(job).is_some_and(|job| covers(folder, job.head().name));
         query.folder.iter().all(is_in) && query.within.as_ref().is_none_or(|folders| folders.iter().any(is_in))
     };
     let place = |(job, watch): (JobId, &Watch)| {

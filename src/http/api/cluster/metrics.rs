@@ -9,8 +9,9 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
-use chrono_flow_model::{BackfillState, LockInfo, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_model::{BackfillState, LockInfo, Permit, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::telemetry::metrics;
 
@@ -22,7 +23,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
     metrics::start();
     let measures = context.engine.measure(context.settings.metrics_jobs_max).await;
     // The counters and the queues add up the runs of all folders.
-    let sees_all = context.caller.rights.everywhere().is_some();
+    let sees_all = context.caller.rights.over_all().has(Permit::Inspect);
     let gauges = Gauges::default();
     let told = gauges
         .process()
@@ -30,6 +31,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
         .and_then(|()| gauges.workers(&context.engine.workers()))
         .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
         .and_then(|()| gauges.locks(&measures.locks))
+        .and_then(|()| if measures.is_leader { gauges.policies(&context.engine.policies(None)) } else { Ok(()) })
         .and_then(|()| gauges.calendars(&measures))
         .and_then(|()| gauges.jobs(&measures));
     told.map_err(Problem::internal)?;
@@ -138,6 +140,17 @@ impl Gauges {
         by_lock("chrono_flow_lock_limit", "The max of the lock, for the cluster or for each worker.", |lock| lock.max as usize)?;
         by_lock("chrono_flow_lock_holders", "Runs that hold the lock.", |lock| lock.holders.len())?;
         by_lock("chrono_flow_lock_waiting", "Runs that wait for the lock.", |lock| lock.queue.len())
+    }
+
+    fn policies(&self, policies: &[PolicyInfo]) -> Registered {
+        let by_folder = |name: &str, help: &str, value: fn(&PolicyInfo) -> Option<f64>| {
+            self.by(name, help, "folder", policies.iter().filter_map(|it| Some((it.folder.as_str(), value(it)?))))
+        };
+        by_folder("chrono_flow_folder_runs", "Runs that count against runs_max of the folder.", |it| Some(it.runs? as f64))?;
+        by_folder("chrono_flow_folder_runs_limit", "The runs_max of the folder.", |it| it.policy.runs_max.map(f64::from))?;
+        by_folder("chrono_flow_folder_jobs", "Jobs in a folder with a policy.", |it| Some(it.jobs as f64))?;
+        by_folder("chrono_flow_folder_jobs_limit", "The jobs_max of the folder.", |it| it.policy.jobs_max.map(f64::from))?;
+        by_folder("chrono_flow_folder_workers", "Connected workers that the policy allows.", |it| Some(it.workers.as_ref()?.len() as f64))
     }
 
     fn calendars(&self, measures: &Measures) -> Registered {

@@ -15,7 +15,7 @@ use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{AccessRule, Misfit};
 
-use super::tokens;
+use super::{grants, tokens};
 
 /// `GET /access`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
@@ -64,7 +64,7 @@ pub async fn keep(context: &Context, rule: AccessRule) -> Result<AccessRule, Pro
     if !rule.has_condition() {
         return Err(Misfit::Missing { path: "group".into(), instead: " (or `person`, or `claims`)" }.into());
     }
-    let rule = AccessRule { grants: tokens::checked(rule.grants)?, ..rule };
+    let rule = AccessRule { grants: grants::checked(context, rule.grants).await?, ..rule };
     let known = context.engine.access_rules().await?;
     if known.len() >= RULES_MAX && known.iter().all(|known| known.name != rule.name) {
         let why = format!("there are already {RULES_MAX} access rules, which is the limit. Use rules for groups instead");

@@ -11,7 +11,6 @@ use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_model::AuditRecord;
-use chrono_flow_store::StoreError;
 
 /// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
@@ -19,43 +18,22 @@ const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest")
 /// The position of a record: its ledger and number.
 pub type Place = (u64, u64);
 
-pub struct Page {
-    pub records: Vec<AuditRecord>,
-    pub is_from_ledger: bool,
-}
-
 /// `GET /audit`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (limit, before) = (request.query.limit()?, request.query.one("cursor")?.map(read_cursor).transpose()?);
     let is_current = context.engine.catch_up().await;
     let (ledger, number, hash) = context.engine.audit().newest;
-    let page = page(&context, before, limit).await?;
+    let page = context.engine.audit_page(before, limit as usize).await?;
     let mut response = reply::json(StatusCode::OK, &page.records)?;
-    reply::set(&mut response, NEWEST, &format!("{ledger}.{number}.{hash}"));
-    if let Some(last) = page.records.last().filter(|_| page.records.len() == limit as usize) {
-        let next = request.query.with_cursor(&cursor(place(last)));
+    if context.caller.may_do_all() {
+        reply::set(&mut response, NEWEST, &format!("{ledger}.{number}.{hash}"));
+    }
+    if let Some(next) = page.next {
+        let next = request.query.with_cursor(&cursor(next));
         reply::set(&mut response, LINK, &format!("</audit?{next}>; rel=\"next\""));
     }
     reply::mark(&mut response, is_current, page.is_from_ledger);
     Ok(response)
-}
-
-pub async fn page(context: &Context, before: Option<Place>, limit: u32) -> Result<Page, Problem> {
-    // Reads the ledger first. A record that is written in between is then in the database.
-    let mut records = context.engine.audit().waiting;
-    records.retain(|record| before.is_none_or(|before| place(record) < before));
-    records.sort_unstable_by_key(|record| std::cmp::Reverse(place(record)));
-    records.truncate(limit as usize);
-    let behind = records.last().map(place).or(before);
-    let is_from_ledger = match context.store.audit(behind, limit - records.len() as u32).await {
-        Ok(stored) => {
-            records.extend(stored);
-            false
-        }
-        Err(StoreError::Unavailable(_)) => true,
-        Err(error) => return Err(error.into()),
-    };
-    Ok(Page { records, is_from_ledger })
 }
 
 pub fn place(record: &AuditRecord) -> Place {

@@ -11,14 +11,15 @@ use crate::auth::caller::{Caller, SESSION_MS};
 use crate::context::Context;
 use crate::message::json;
 use crate::message::problem::Problem;
-use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_model::rights::{actor, token};
-use chrono_flow_model::{Code, Grant, Misfit, Role, Token, UnixMs, Warning, limits};
+use chrono_flow_model::{Code, Grant, Misfit, Role, Sponsor, Token, UnixMs, Warning, limits};
+
+use super::grants;
 
 pub const DAY_MS: i64 = 86_400_000;
 /// How long a token is valid by default, and at most.
@@ -76,23 +77,36 @@ pub async fn make_named(context: &Context, name: &str, grants: Vec<Grant>, expir
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
     }
-    let mut grants = checked(grants)?;
-    for folder in grants.iter_mut().filter_map(|grant| grant.folder.as_mut()) {
+    let mut grants = grants::checked(context, grants).await?;
+    for folder in grants.iter_mut().filter(|grant| grant.job.is_none()).filter_map(|grant| grant.folder.as_mut()) {
         *folder = context.engine.folder_meant(folder).await.into();
     }
     let (makers, maker_expires_at) = makers(context).await?;
-    // Otherwise an admin's token could renew itself for ever.
-    let is_admin = grants.iter().any(|grant| grant.role == Role::Admin);
+    let sponsors = context.engine.sponsors_for(&grants).await?;
     let mut warnings = lookup::warnings::of_grants(context, &grants).await;
-    if is_admin && expires_at > maker_expires_at {
-        let text = format!("The token expires at {maker_expires_at}, with the token that creates it. An admin's token can't renew itself.");
-        let remedy = "Create it as the user of the server, or after signing in at the identity provider.";
-        warnings.push(Code::ExpiryCapped.warn(text, remedy).at("expires_at"));
-    }
-    let expires_at = if is_admin { expires_at.min(maker_expires_at) } else { expires_at };
-    let token = Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) };
+    let mut token = Token { name: name.into(), grants, expires_at, makers: Some(makers), sponsors, ..blank(now) };
+    warnings.extend(cap_expiry(&mut token, maker_expires_at));
     let (text, id, token) = make(context, token, context.caller.requester(None)).await?;
     Ok(Named { text, id, token, warnings })
+}
+
+/// Keeps a token from outliving the right of its maker.
+fn cap_expiry(token: &mut Token, maker_expires_at: UnixMs) -> Option<Warning> {
+    const ASK: &str = "For a longer time, ask an admin.";
+    let (latest, why, remedy) = match token.sponsors.last() {
+        Some(Sponsor::Token(_)) => (maker_expires_at, "with the owner's token that creates it.", ASK),
+        // The provider does not tell when a person leaves.
+        Some(_) => (token.created_at + EXPIRES_MS_DEFAULT, "because an owner from an identity provider gives at most 90 days.", ASK),
+        None if token.grants.iter().any(|grant| grant.role == Role::Admin) => (
+            maker_expires_at,
+            "with the token that creates it. An admin's token can't renew itself.",
+            "Create it as the user of the server, or after signing in at the identity provider.",
+        ),
+        None => return None,
+    };
+    let is_capped = token.expires_at > latest;
+    token.expires_at = token.expires_at.min(latest);
+    is_capped.then(|| Code::ExpiryCapped.warn(format!("The token expires at {latest}, {why}"), remedy).at("expires_at"))
 }
 
 /// The makers of a token that the caller creates, and when the caller's own token expires. The rights of identities have no end.
@@ -122,27 +136,20 @@ pub fn check_name(name: &str) -> Result<(), Problem> {
     if is_name { Ok(()) } else { Err(Misfit::value("name", format!("`{name}`"), "1 to 100 characters").into()) }
 }
 
-/// The role that the user has chosen in a form.
-pub fn role(name: &str) -> Result<Role, Problem> {
-    Role::ALL.into_iter().find(|known| known.name() == name).ok_or_else(|| Problem::malformed("there is no such role"))
-}
-
 fn blank(now: UnixMs) -> Token {
     let (name, hash, made_by) = Default::default();
-    Token { name, hash, grants: Vec::new(), created_at: now, expires_at: now, made_by, session_of: None, subject: None, makers: None }
-}
-
-/// Validates grants, and converts them to the stored form.
-pub fn checked(mut grants: Vec<Grant>) -> Result<Vec<Grant>, Problem> {
-    for (index, grant) in grants.iter_mut().enumerate() {
-        let Some(folder) = &grant.folder else { continue };
-        if grant.role == Role::Admin {
-            let found = format!("`{folder}`");
-            return Err(Misfit::value(format!("grants.{index}.folder"), found, "null, because the role `admin` is for everything").into());
-        }
-        grant.folder = Some(folder_path(folder, "folder")?.into());
+    Token {
+        name,
+        hash,
+        grants: Vec::new(),
+        created_at: now,
+        expires_at: now,
+        made_by,
+        session_of: None,
+        subject: None,
+        makers: None,
+        sponsors: Vec::new(),
     }
-    Ok(grants)
 }
 
 /// Generates the secret of a token, and stores its hash. Returns the text and the id of the token.
@@ -186,7 +193,7 @@ async fn answer_end(context: &Context, mut request: Request, holder: Holder, cod
 pub enum Holder {
     /// A token or a session, by its id.
     Token,
-    /// All sessions with a name.
+    /// All sessions with a name, and the tokens that this person has created as an owner.
     Person,
 }
 
@@ -197,11 +204,17 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
         let tokens = context.engine.tokens();
         let is_meant = |(id, token): &&(String, Token)| match holder {
             Holder::Token => id == key,
-            Holder::Person => token.is_session() && *token.name == *key,
+            Holder::Person => token.is_session() && *token.name == *key || token.ends_with(key),
         };
         let made = if cascades { token::made_through(key, &tokens) } else { Vec::new() };
         // The makers go last, so that another attempt still finds what they have created.
-        let ids: Vec<&String> = made.iter().rev().chain(tokens.iter().filter(is_meant)).map(|(id, _)| id).collect();
+        let mut ids = Vec::new();
+        for (id, token) in made.iter().rev().chain(tokens.iter().filter(is_meant)) {
+            context.engine.need_to_revoke(token)?;
+            if !ids.contains(&id) {
+                ids.push(id);
+            }
+        }
         for id in &ids {
             context.engine.put_token(id, None, context.caller.requester(None)).await?;
         }
@@ -225,5 +238,6 @@ pub async fn begin_session(context: &Context, requester: Requester) -> Result<St
     let expires_at = expires_at.unwrap_or(UnixMs::MAX).min(now + SESSION_MS);
     let subject = identity.map(|identity| identity.subject().into());
     let grants = if subject.is_some() { rights.into_grants() } else { Vec::new() };
-    Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, ..blank(now) }, requester).await?.0)
+    let sponsors = if subject.is_some() { context.engine.sponsors().await? } else { Vec::new() };
+    Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, sponsors, ..blank(now) }, requester).await?.0)
 }

@@ -7,7 +7,7 @@ use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{
-    Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, Job, JobId, Role, RunId, SkipOrder,
+    Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, Job, JobId, Permit, RunId, SkipOrder,
     UnixMs, form,
 };
 
@@ -75,14 +75,17 @@ impl EngineGuard {
     pub async fn skip(&self, job: JobId, at: Option<UnixMs>, is_undone: bool, requester: Requester) -> Outcome<SkipOrder> {
         if !self.caller.may_do_all() {
             self.catch_up().await;
-            self.need_on_job(job, SKIP.writer.right.role())?;
+            self.need_on_job(job, SKIP.writer.right.permit())?;
         }
         self.engine.get()?.skip(job, at, is_undone, requester).await
     }
 
     pub fn backfills(&self, job: Option<JobId>) -> Vec<Backfill> {
         let all = self.engine.read(|engine| engine.backfills(job));
-        all.into_iter().filter(|backfill| self.sees(backfill.job_id)).map(|backfill| self.show_backfill(backfill)).collect()
+        all.into_iter()
+            .filter(|backfill| self.over_job(backfill.job_id).has(Permit::Inspect))
+            .map(|backfill| self.show_backfill(backfill))
+            .collect()
     }
 
     pub fn backfill(&self, id: RunId) -> Outcome<Backfill> {
@@ -90,7 +93,7 @@ impl EngineGuard {
     }
 
     pub async fn preview_backfill(&self, job: JobId, request: BackfillRequest) -> Outcome<BackfillPreview> {
-        self.need_flow(job).await?;
+        self.need_flow(job, Permit::Operate).await?;
         self.engine.get()?.preview_backfill(job, request).await
     }
 
@@ -101,7 +104,7 @@ impl EngineGuard {
     }
 
     pub async fn start_backfill(&self, job: JobId, request: BackfillRequest, requester: Requester) -> Outcome<Backfill> {
-        self.need_flow(job).await?;
+        self.need_flow(job, Permit::Operate).await?;
         self.engine.get()?.start_backfill(job, request, requester).await
     }
 
@@ -111,8 +114,8 @@ impl EngineGuard {
             let job = self.backfill(id)?.job_id;
             match action {
                 // A pause of the job would pause it, too.
-                BackfillAction::Pause => self.need(self.on_job(job), Role::Operator, "the job of this backfill")?,
-                BackfillAction::Resume | BackfillAction::Cancel => self.need_flow(job).await?,
+                BackfillAction::Pause => self.need(self.over_job(job), Permit::Operate, "the job of this backfill")?,
+                BackfillAction::Resume | BackfillAction::Cancel => self.need_flow(job, Permit::Operate).await?,
             }
         }
         self.engine.get()?.steer_backfill(id, action, requester).await.map(|backfill| self.show_backfill(backfill))
@@ -133,6 +136,6 @@ impl EngineGuard {
 
     pub(super) fn sees_calendar(&self, name: &str) -> bool {
         let rights = &self.caller.rights;
-        name.rsplit_once('/').map_or(rights.somewhere().is_some(), |(folder, _)| rights.overlap(folder))
+        name.rsplit_once('/').map_or(rights.over_any(), |(folder, _)| rights.over_part_of(folder)).has(Permit::Inspect)
     }
 }

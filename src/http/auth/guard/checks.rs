@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::auth::caller::Caller;
 use chrono_flow_engine::api::{EngineApi, EngineError, EngineSlot};
 use chrono_flow_model::settings::{Right, Setting, Users};
-use chrono_flow_model::{Job, JobId, Role};
+use chrono_flow_model::{Job, JobId, Permit, Permits};
 use chrono_flow_store::HistoryReader;
 
 use super::plan::PlanCache;
@@ -31,47 +31,55 @@ impl EngineGuard {
         EngineGuard { caller, ..self.clone() }
     }
 
-    /// The role on an existing or deleted job. None if the caller must not know that it exists.
-    pub(super) fn on_job(&self, id: JobId) -> Option<Role> {
+    /// The permits on an existing or deleted job.
+    pub(super) fn over_job(&self, id: JobId) -> Permits {
         match self.engine.read(|engine| engine.job(id)) {
-            Some(job) => self.caller.rights.on_job(&job.spec.name),
-            None => self.caller.rights.everywhere(),
+            Some(job) => self.caller.rights.over_job(&job.spec.name),
+            None => self.caller.rights.over_all(),
         }
     }
 
     pub(super) fn sees(&self, job: JobId) -> bool {
-        self.sees_all() || self.on_job(job).is_some()
+        self.sees_all() || self.over_job(job).has(Permit::See)
     }
 
     pub(super) fn sees_all(&self) -> bool {
-        self.caller.rights.everywhere().is_some()
+        self.caller.rights.over_all().has(Permit::See)
     }
 
-    /// The folders that the caller may see. None for all.
+    /// False for a caller who is only a runner.
+    pub fn inspects_any(&self) -> bool {
+        self.caller.rights.over_any().has(Permit::Inspect)
+    }
+
+    pub(super) fn inspects_all(&self) -> bool {
+        self.caller.rights.over_all().has(Permit::Inspect)
+    }
+
+    /// The folders and single jobs that the caller may see. None for all.
     pub(super) fn within(&self) -> Option<Vec<String>> {
         Some(self.caller.rights.folders()?.into_iter().map(str::to_owned).collect())
     }
 
-    pub(super) fn need(&self, own: Option<Role>, needed: Role, on: &str) -> Outcome<()> {
-        if own >= Some(needed) { Ok(()) } else { Err(self.lacks(needed, on)) }
+    pub(super) fn need(&self, own: Permits, needed: Permit, on: &str) -> Outcome<()> {
+        if own.has(needed) { Ok(()) } else { Err(self.lacks(needed, on)) }
     }
 
-    pub(super) fn lacks(&self, needed: Role, on: &str) -> EngineError {
-        EngineError::Forbidden(format!("this needs the role `{}` on {on}, which {} does not have", needed.name(), self.caller.name))
+    pub(super) fn lacks(&self, needed: Permit, on: &str) -> EngineError {
+        EngineError::Forbidden(format!("this needs {} on {on}, which {} does not have", needed.in_words(), self.caller.name))
     }
 
-    pub(super) fn need_on_job(&self, id: JobId, needed: Role) -> Outcome<Job> {
-        let own = self.on_job(id).ok_or(EngineError::NoSuchJob)?;
-        let job = self.engine.read(|engine| engine.job(id)).ok_or(EngineError::NoSuchJob)?;
-        self.need(Some(own), needed, &format!("the job `{}`", job.spec.name)).map(|()| job)
+    pub(super) fn need_on_job(&self, id: JobId, needed: Permit) -> Outcome<Job> {
+        let job = self.engine.read(|engine| engine.job(id)).filter(|job| self.sees_name(&job.spec.name)).ok_or(EngineError::NoSuchJob)?;
+        self.need(self.caller.rights.over_job(&job.spec.name), needed, &format!("the job `{}`", job.spec.name)).map(|()| job)
     }
 
     /// The engine, for a change of the setting with this name.
     pub(super) fn to_change<V>(&self, kind: Setting<V, Users>, name: &str) -> Outcome<&dyn EngineApi> {
         let (own, needed) = match kind.writer.right {
             Right::Admin => return self.as_admin(),
-            Right::OnFolder(role) => (self.caller.rights.on_folder(name), role),
-            Right::OnName(role) => (self.caller.rights.on_job(name), role),
+            Right::OnFolder(permit) => (self.caller.rights.over_folder(name), permit),
+            Right::OnName(permit) => (self.caller.rights.over_name(name), permit),
         };
         self.need(own, needed, &format!("the {} `{name}`", kind.name))?;
         self.engine.get()
@@ -79,7 +87,7 @@ impl EngineGuard {
 
     /// The engine, for a call that only admins may make.
     pub(super) fn as_admin(&self) -> Outcome<&dyn EngineApi> {
-        self.need(self.caller.rights.everywhere(), Role::Admin, "everything")?;
+        self.need(self.caller.rights.over_all(), Permit::Administer, "everything")?;
         self.engine.get()
     }
 }

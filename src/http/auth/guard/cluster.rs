@@ -2,7 +2,7 @@
 
 use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Requester};
 use chrono_flow_model::trouble::{LISTED_MAX, grouped};
-use chrono_flow_model::{NodeId, Trouble, UnixMs};
+use chrono_flow_model::{NodeId, Permit, Trouble, UnixMs};
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{JobFilter, StoreError};
 
@@ -27,10 +27,10 @@ impl EngineGuard {
 
     pub fn cluster(&self) -> ClusterInfo {
         let mut cluster = self.engine.cluster();
-        if !self.sees_all() {
+        if !self.inspects_all() {
             cluster.troubles = cluster.troubles.into_iter().filter_map(|trouble| self.own_part(trouble)).collect();
         }
-        cluster.database = cluster.database.filter(|_| self.sees_all());
+        cluster.database = cluster.database.filter(|_| self.inspects_all());
         self.show_target_troubles(&mut cluster.troubles);
         cluster.troubles = grouped(cluster.troubles, LISTED_MAX);
         cluster
@@ -54,13 +54,13 @@ impl EngineGuard {
             trouble.blocks = Some("worker");
         }
         let is_ready = cluster.is_ready();
-        Readiness { is_ready, lacks_worker, troubles: self.caller.rights.somewhere().map(|_| cluster.troubles).unwrap_or_default() }
+        Readiness { is_ready, lacks_worker, troubles: if self.inspects_any() { cluster.troubles } else { Vec::new() } }
     }
 
     pub async fn measure(&self, jobs_max: usize) -> Measures {
         let mut measures = self.engine.read_async(|engine| engine.measure(jobs_max)).await;
-        measures.of_jobs.retain(|job| self.caller.rights.on_job(&job.name).is_some());
-        if self.sees_all() {
+        measures.of_jobs.retain(|job| self.caller.rights.over_job(&job.name).has(Permit::Inspect));
+        if self.inspects_all() {
             return measures;
         }
         let own = self.jobs(&JobFilter::default(), None, 1).await;
@@ -70,7 +70,7 @@ impl EngineGuard {
 
     /// The time of the backup, while the cluster is on hold after its restore.
     pub fn hold(&self) -> Option<UnixMs> {
-        self.caller.rights.somewhere().and(self.engine.read(|engine| engine.hold()))
+        self.engine.read(|engine| engine.hold()).filter(|_| self.caller.rights.over_any().has(Permit::See))
     }
 
     pub async fn resume(&self, requester: Requester) -> Outcome<UnixMs> {

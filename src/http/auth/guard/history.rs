@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::{AuditRecord, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{AuditRecord, Fates, JobId, JobRecord, Permit, Reach, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use chrono_flow_store::{JobFilter, Read, Result, RunCursor, RunFilter, RunSelection, Scan, Scanned, StoreError, StoredOutput};
 
 use super::checks::EngineGuard;
@@ -146,10 +146,6 @@ impl StoreGuard {
         }
     }
 
-    pub async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
-        if self.guard.caller.may_do_all() { self.guard.store.audit(before, limit).await } else { Ok(Vec::new()) }
-    }
-
     /// Adds the records that wait in the ledger, because `EngineGuard::audit` shows them only to admins. A record may appear twice.
     pub async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
         let seen: Vec<String> = folders.iter().filter(|folder| self.guard.caller.rights.sees_pauses_of(folder)).cloned().collect();
@@ -187,21 +183,29 @@ impl StoreGuard {
     fn seen_of(&self, scope: &Scope) -> Vec<Scope> {
         let is_seen = match scope {
             Scope::Job(job) => self.guard.sees(*job),
-            Scope::Folder(path) => self.guard.caller.rights.on_folder(path).is_some(),
+            Scope::Folder(path) => self.guard.caller.rights.over_folder(path).has(Permit::See),
             Scope::All => self.guard.within().is_none(),
         };
         if is_seen {
             return vec![scope.clone()];
         }
-        let mut own = self.guard.within().unwrap_or_default();
-        own.sort();
-        own.dedup();
-        let is_asked_for = |folder: &String| match scope {
+        let rights = &self.guard.caller.rights;
+        let is_asked_for = |path: &str| match scope {
             Scope::All => true,
-            Scope::Folder(path) => lies_in(folder, path),
+            Scope::Folder(folder) => lies_in(path, folder),
             Scope::Job(_) => false,
         };
-        let is_outermost = |folder: &&String| is_asked_for(folder) && !own.iter().any(|other| lies_in(folder, other));
-        own.iter().filter(is_outermost).cloned().map(Scope::Folder).collect()
+        let mut parts = Vec::new();
+        for grant in rights.grants() {
+            let (part, path) = match grant.reach() {
+                Reach::Folder(path) => (Scope::Folder(path.to_owned()), path),
+                Reach::Job(id, name) => (Scope::Job(id), name),
+                Reach::Everything | Reach::Nothing => continue,
+            };
+            if is_asked_for(path) && !rights.over_name(path).has(Permit::See) && !parts.contains(&part) {
+                parts.push(part);
+            }
+        }
+        parts
     }
 }

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester, SortedJobs, Sorting};
-use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::jobs::folder::{folders_of, lies_in, split};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::notifications::target::HIDDEN;
-use chrono_flow_model::settings::FOLDER;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, Rule, SpecText, UnixMs};
+use chrono_flow_model::settings::{FOLDER, POLICY};
+use chrono_flow_model::{
+    Folder, FolderInfo, Grant, Job, JobId, JobRecord, JobSpec, PausedBy, Permit, Policy, Reach, Revision, Rule, SpecText, UnixMs,
+};
 use chrono_flow_store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
@@ -77,7 +80,7 @@ impl EngineGuard {
 
     pub fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
         let mut names = self.engine.read(|engine| engine.job_names(ids));
-        names.retain(|name| self.caller.rights.on_job(name).is_some());
+        names.retain(|name| self.caller.rights.over_job(name).has(Permit::See));
         names
     }
 
@@ -86,8 +89,8 @@ impl EngineGuard {
         let rule = self.engine.read(|engine| engine.notification_rule(id)).filter(|_| self.sees(id))?;
         let is_seen = match rule.folder.as_deref() {
             None => true,
-            Some("") => self.caller.rights.somewhere() >= Some(Role::Editor),
-            Some(folder) => self.caller.rights.on_folder(folder).is_some(),
+            Some("") => self.caller.rights.over_any().has(Permit::Edit),
+            Some(folder) => self.caller.rights.over_folder(folder).has(Permit::See),
         };
         Some(if is_seen { rule } else { Rule { to: Vec::new(), ..rule } })
     }
@@ -101,12 +104,13 @@ impl EngineGuard {
     }
 
     pub async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Outcome<Vec<Coming>> {
-        let is_seen = |folder: &String| self.caller.rights.on_folder(folder).is_some();
+        let is_seen = |folder: &String| self.caller.rights.over_folder(folder).has(Permit::See);
         let folders = match (self.within(), folder) {
             (None, folder) => vec![folder],
             (_, Some(folder)) if is_seen(&folder) => vec![Some(folder)],
-            (Some(own), folder) => {
-                own.into_iter().filter(|own| folder.as_ref().is_none_or(|folder| lies_in(own, folder))).map(Some).collect()
+            (Some(_), folder) => {
+                let is_asked_for = |grant: &&Grant| matches!(grant.reach(), Reach::Folder(own) | Reach::Job(_, own) if folder.iter().all(|it| lies_in(own, it)));
+                self.caller.rights.grants().iter().filter(is_asked_for).map(|grant| grant.folder.as_deref().map(str::to_owned)).collect()
             }
         };
         let mut coming = Vec::new();
@@ -121,18 +125,18 @@ impl EngineGuard {
 
     /// The plan of all jobs, so the caller must see all of them.
     pub async fn plan(&self, now: UnixMs) -> Outcome<Arc<Plan>> {
-        self.need(self.caller.rights.everywhere(), Role::Viewer, "everything")?;
+        self.need(self.caller.rights.over_all(), Permit::Inspect, "everything")?;
         self.plans.current(&self.engine, now).await
     }
 
     /// Like `plan`, but does not wait if there is no plan yet.
     pub fn known_plan(&self, now: UnixMs) -> Option<Arc<Plan>> {
-        self.sees_all().then(|| self.plans.known(&self.engine, now))?
+        self.inspects_all().then(|| self.plans.known(&self.engine, now))?
     }
 
     pub async fn folders(&self) -> Outcome<Vec<FolderInfo>> {
         let mut folders = self.engine.get()?.folders().await?;
-        folders.retain(|folder| self.caller.rights.on_folder(&folder.path).is_some());
+        folders.retain(|folder| self.caller.rights.over_folder(&folder.path).has(Permit::See));
         Ok(folders)
     }
 
@@ -140,11 +144,29 @@ impl EngineGuard {
         if !self.caller.may_do_all() {
             let known = self.engine.get()?.folders().await?.into_iter().find(|known| known.path == path);
             let old = known.map(|known| known.notify).unwrap_or_default();
-            let needed = if old == folder.notify { FOLDER.writer.right.role() } else { Role::Editor };
-            self.need(self.caller.rights.on_folder(&path), needed, &format!("the folder `{path}`"))?;
+            let needed = if old == folder.notify { FOLDER.writer.right.permit() } else { Permit::Edit };
+            self.need(self.caller.rights.over_folder(&path), needed, &format!("the folder `{path}`"))?;
             self.need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
         }
         self.engine.get()?.set_folder(path, folder, requester).await
+    }
+
+    /// Callers also see the policies above their folders, because these limit them. No policy names a job.
+    pub fn policies(&self, job: Option<&str>) -> Vec<PolicyInfo> {
+        let mut policies = self.engine.read(|engine| engine.policies(job));
+        policies.retain(|it| self.caller.rights.over_part_of(&it.folder).has(Permit::Inspect));
+        policies
+    }
+
+    pub fn may_set_policy(&self, path: &str) -> Outcome<()> {
+        self.to_change(POLICY, path).map(drop).map_err(|error| match error {
+            EngineError::Forbidden(why) => EngineError::Forbidden(format!("`policy`: {why}. To keep the policy, leave the field out")),
+            other => other,
+        })
+    }
+
+    pub async fn set_policy(&self, path: String, policy: Policy, requester: Requester) -> Outcome<()> {
+        self.to_change(POLICY, &path)?.set_policy(path, policy, requester).await
     }
 
     pub fn paused_by(&self, name: &str) -> Option<PausedBy> {
@@ -153,10 +175,8 @@ impl EngineGuard {
 
     /// The job without the parts that the caller may not see.
     fn show(&self, job: Job) -> Option<Job> {
-        match self.caller.rights.on_job(&job.spec.name)? {
-            Role::Viewer | Role::Operator => Some(Job { spec: job.spec.without_secrets(), ..job }),
-            Role::Editor | Role::Admin => Some(job),
-        }
+        let own = self.caller.rights.over_job(&job.spec.name);
+        own.has(Permit::See).then(|| if own.has(Permit::Edit) { job } else { Job { spec: job.spec.without_secrets(), ..job } })
     }
 
     /// A version from the time before a move needs the role on its own folder, too.
@@ -164,7 +184,11 @@ impl EngineGuard {
         if self.caller.may_do_all() {
             return records;
         }
-        let Some(role) = self.on_job(job) else { return Vec::new() };
+        let own = self.over_job(job);
+        if !own.has(Permit::See) {
+            return Vec::new();
+        }
+        let name = self.engine.read(|engine| engine.job_names(&[job])).pop();
         let show = |record: JobRecord| {
             // A text that can't be read is not shown.
             let blank = || SpecText::from_text("");
@@ -174,10 +198,14 @@ impl EngineGuard {
                 Some(Err(_)) => return JobRecord { spec: Some(blank()), ..record },
                 Some(Ok(spec)) => spec,
             };
-            match self.caller.rights.on_job(&spec.name).min(Some(role)) {
-                None => JobRecord { spec: text(spec.without_content()), author: HIDDEN.into(), ..record },
-                Some(Role::Viewer | Role::Operator) => JobRecord { spec: text(spec.without_secrets()), ..record },
-                Some(Role::Editor | Role::Admin) => record,
+            let has_moved = name.as_ref().is_none_or(|name| split(name).0 != split(&spec.name).0);
+            let then = if has_moved { self.caller.rights.over_name(&spec.name) } else { own };
+            if then.has(Permit::Edit) && own.has(Permit::Edit) {
+                record
+            } else if then.has(Permit::See) {
+                JobRecord { spec: text(spec.without_secrets()), ..record }
+            } else {
+                JobRecord { spec: text(spec.without_content()), author: HIDDEN.into(), ..record }
             }
         };
         records.into_iter().map(show).collect()
@@ -195,14 +223,14 @@ impl EngineGuard {
                 self.need_write(&spec, old.as_ref()).await.map(|()| JobChange::PutByName { expected, spec })?
             }
             JobChange::Replace { id, expected, spec } => {
-                let job = self.need_on_job(id, Role::Operator)?;
+                let job = self.need_on_job(id, Permit::Operate)?;
                 JobChange::Replace { id, expected: pinned(&job, expected)?, spec: self.allowed_spec(job, spec).await? }
             }
             JobChange::ForceDelete { id, expected } => {
-                JobChange::ForceDelete { id, expected: pinned(&self.need_on_job(id, Role::Editor)?, expected)? }
+                JobChange::ForceDelete { id, expected: pinned(&self.need_on_job(id, Permit::Edit)?, expected)? }
             }
             JobChange::Delete { id, expected } => {
-                let job = self.need_on_job(id, Role::Editor)?;
+                let job = self.need_on_job(id, Permit::Edit)?;
                 JobChange::Delete { id, expected: pinned(&job, expected)? }
             }
         })
@@ -219,8 +247,24 @@ impl EngineGuard {
         }
     }
 
+    /// A job takes its open runs along, so only an admin moves it out of a policy.
+    async fn need_same_policies(&self, old: &str, new: &str) -> Outcome<()> {
+        if folders_of(old).all(|folder| lies_in(new, folder)) {
+            return Ok(());
+        } else if !self.catch_up().await {
+            return Err(EngineError::NoLeader("this controller can't tell which policies the job has".into()));
+        }
+        match self.engine.get()?.policies(Some(old)).iter().find(|it| !it.covers(new)) {
+            Some(left) => Err(EngineError::Forbidden(format!("only an admin can move a job out of `{}`, which has a policy", left.folder))),
+            None => Ok(()),
+        }
+    }
+
     async fn need_write(&self, spec: &JobSpec, old: Option<&JobSpec>) -> Outcome<()> {
         self.need_name(&spec.name)?;
+        if let Some(old) = old {
+            self.need_same_policies(&old.name, &spec.name).await?;
+        }
         if let Some(calendar) = spec.calendar.as_deref().filter(|_| old.is_none_or(|old| old.calendar != spec.calendar)) {
             self.need_calendar(calendar)?;
         }
@@ -229,7 +273,7 @@ impl EngineGuard {
 
     fn need_name(&self, name: &str) -> Outcome<()> {
         let folder = folders_of(name).next().map_or("jobs outside of all folders".to_owned(), |folder| format!("the folder `{folder}`"));
-        self.need(self.caller.rights.on_job(name), Role::Editor, &folder)
+        self.need(self.caller.rights.over_job(name), Permit::Edit, &folder)
     }
 }
 

@@ -5,7 +5,7 @@
 //!   each trait of `engine::api`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
 //! - `flows` has those for flows and locks, and checks the edges and locks of a job.
 //! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
-//! - `history` has `StoreGuard`, which only reads.
+//! - `history` has `StoreGuard`, which only reads. `secrets` has the methods for stored secrets.
 //!
 //! Invariants:
 //! - The current folder of a job counts, according to the ledger, not the folder in the request. To move a job, the caller needs the right
@@ -27,8 +27,10 @@ mod occurrences;
 mod plan;
 mod rights;
 mod runs;
+mod secrets;
 mod spellings;
 mod workers;
 
 pub use checks::EngineGuard;
 pub use history::StoreGuard;
+pub use rights::AuditPage;

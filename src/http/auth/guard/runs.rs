@@ -1,11 +1,11 @@
-//! Restricts runs and their output to the jobs that the caller may see. Operators start and cancel them.
+//! Restricts runs and their output to the jobs that the caller may see. Runners start them, and operators also cancel them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use chrono_flow_engine::api::{EngineError, LiveOutput, Requester, Triggered};
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::{JobId, Role, Run, RunId};
+use chrono_flow_model::{JobId, Permit, Run, RunId};
 use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};
 
 use super::checks::{EngineGuard, Outcome};
@@ -17,7 +17,7 @@ impl EngineGuard {
     pub async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Outcome<Triggered> {
         // For an admin, only the leader judges whether the job exists, because this ledger may be behind.
         if !self.caller.may_do_all() {
-            self.need_on_job(job, Role::Operator)?;
+            self.need_on_job(job, Permit::Start)?;
         }
         self.engine.get()?.trigger(job, parameters, requester).await
     }
@@ -25,7 +25,7 @@ impl EngineGuard {
     pub async fn cancel(&self, run: RunId, requester: Requester) -> Outcome<Run> {
         if !self.caller.may_do_all() {
             let job = self.run_seen(run).await?.job_id;
-            self.need(self.on_job(job), Role::Operator, "the job of this run")?;
+            self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
         }
         self.engine.get()?.cancel(run, requester).await
     }
@@ -64,7 +64,7 @@ impl EngineGuard {
             None => self.store.run(run).await?.ok_or(EngineError::NoSuchRun)?.job_id,
         };
         // The job may move to another folder between two pages of a stream, or during the wait.
-        let need = || self.need(self.on_job(job), Role::Viewer, "the job of this run");
+        let need = || self.need(self.over_job(job), Permit::See, "the job of this run");
         need()?;
         let output = self.engine.get()?.live_output(run, from, bytes_max, wait).await;
         need().and(output)

@@ -2,6 +2,7 @@
 //! result, and byte by byte. So a role on a folder never counts for its twin.
 
 use chrono_flow_engine::api::{EngineError, JobChange, Spellings};
+use chrono_flow_model::Permit;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 
 use super::checks::{EngineGuard, Outcome};
@@ -11,13 +12,13 @@ impl EngineGuard {
     pub async fn job_meant(&self, typed: &str) -> String {
         let (name, rights) = (self.spellings(typed).await.of_job(typed), &self.caller.rights);
         // A folder of the caller may still be empty. It is then not replaced by a twin in which the caller may do less.
-        if rights.on_job(&name) >= rights.on_job(typed) { name } else { typed.to_owned() }
+        if rights.over_job(&name).include(rights.over_job(typed)) { name } else { typed.to_owned() }
     }
 
     /// The path of the folder that the caller means.
     pub async fn folder_meant(&self, typed: &str) -> String {
         let (path, rights) = (self.spellings(typed).await.of_folder(typed), &self.caller.rights);
-        if rights.on_folder(&path) >= rights.on_folder(typed) { path } else { typed.to_owned() }
+        if rights.over_folder(&path).include(rights.over_folder(typed)) { path } else { typed.to_owned() }
     }
 
     /// A change whose name makes no twin of a job or a folder.
@@ -44,7 +45,7 @@ impl EngineGuard {
         // Another controller may have just stored the other form.
         self.catch_up().await;
         let mut found = self.engine.read_async(|engine| engine.spellings(typed.to_owned())).await;
-        found.jobs.retain(|name| self.caller.rights.on_job(name).is_some());
+        found.jobs.retain(|name| self.caller.rights.over_job(name).has(Permit::See));
         found.folders.retain(|path| self.caller.rights.overlap(path));
         found
     }

@@ -19,14 +19,14 @@ use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::summaries::JobSummary;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
-use chrono_flow_model::{Job, JobSpec, Role};
+use chrono_flow_model::{Job, JobSpec, Permit};
 
 /// The import of release 2 numbered jobs with the same name. This many numbers are tried.
 const OLD_NUMBERS_MAX: usize = 200;
 
 /// Whether the caller is an editor on all folders that it can see.
 pub fn sees_secrets(context: &Context) -> bool {
-    context.caller.rights.clone().into_grants().iter().all(|grant| grant.role >= Role::Editor)
+    context.caller.rights.grants().iter().all(|grant| grant.role.permits().has(Permit::Edit))
 }
 
 /// A job with the fields of the server that a plan needs.
@@ -42,16 +42,16 @@ pub fn job(context: &Context, job: &Job) -> Value {
 
 /// The objects of a kind other than jobs, and in folders only those that `is_wanted`. None if the caller may not read the kind.
 pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -> bool) -> Result<Option<Vec<Value>>, Problem> {
-    let (engine, has) = (&context.engine, |role| context.caller.check(role).is_ok());
+    let (engine, has) = (&context.engine, |permit| context.caller.check(permit).is_ok());
     Ok(Some(match kind.key {
         "folder" => {
             engine.folders().await?.into_iter().filter(|it| is_wanted(&it.path)).map(|it| json!(FolderListed::new(it, true))).collect()
         }
         LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
         CALENDAR => engine.calendars().iter().filter(|it| is_wanted(&it.name)).map(|it| json!(CalendarView::new(it, None))).collect(),
-        "target" if has(Role::Editor) => targets::views(context).iter().map(|target| json!(target)).collect(),
-        "notifications" if has(Role::Editor) => vec![json!(engine.notifications().announcements.without_secrets())],
-        "access" if has(Role::Admin) => engine.access_rules().await?.iter().map(|rule| json!(rule)).collect(),
+        "target" if has(Permit::Edit) => targets::views(context).iter().map(|target| json!(target)).collect(),
+        "notifications" if has(Permit::Edit) => vec![json!(engine.notifications().announcements.without_secrets())],
+        "access" if has(Permit::Administer) => engine.access_rules().await?.iter().map(|rule| json!(rule)).collect(),
         _ => return Ok(None),
     }))
 }

@@ -21,7 +21,7 @@ use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::input::fields::in_zone_of;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Code, Job, JobId, JobRecord, JobSpec, Role, Warning};
+use chrono_flow_model::{Code, Job, JobId, JobRecord, JobSpec, Permit, Warning};
 use chrono_flow_ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use chrono_flow_ui::{self as ui, Ahead, Clock, Draft, Wrong};
 
@@ -58,7 +58,7 @@ pub async fn new(context: Arc<Context>, request: Request) -> Answer {
     if let Some(id) = request.query.value("copy", "the number of a job")? {
         let (Job { spec, .. }, _) = lookup::load(&context, JobId(id)).await?;
         // Other readers get `***` in place of some values, and the copy would run with that.
-        if context.caller.rights.on_job(&spec.name) < Some(Role::Editor) {
+        if !context.caller.rights.over_job(&spec.name).has(Permit::Edit) {
             return Err(Problem::forbidden(format!(
                 "a copy needs the role `editor` on the job `{}`, to read all of its values",
                 spec.name
@@ -154,7 +154,8 @@ impl<'a> Editing<'a> {
         }
         let Ok(spec) = job_json::parse(&fields, self.current.as_ref(), context.reading()) else { return Vec::new() };
         let now = context.now_to_show();
-        lookup::warnings::of_job(context, &Job { id: JobId(0), revision: 1, created_at: now, updated_at: now, effective_from: now, spec })
+        let job = Job { id: JobId(0), revision: 1, created_at: now, updated_at: now, effective_from: now, spec };
+        lookup::warnings::of_job(context, &job, self.current.as_ref().map(|old| &*old.spec.name))
     }
 
     /// Wrong values move to the other view too. Only input that has no place there prevents the switch.
@@ -236,7 +237,7 @@ impl<'a> Editing<'a> {
         let ticked = fields.get("notify").and_then(|notify| notify["to"].as_array()).into_iter().flatten().filter_map(Value::as_str);
         let old = current.and_then(|job| job.spec.notify.to.as_deref());
         let mut found = refused_targets(context, &Namer::Job(name.into()), &ticked.collect::<Vec<_>>(), old);
-        if context.caller.rights.on_job(name) < Some(Role::Editor) {
+        if !context.caller.rights.over_job(name).has(Permit::Edit) {
             found.push(Mistake::at(
                 "name",
                 "this needs the role `editor` on the folder of the job. Begin the name with one of your folders",

@@ -14,7 +14,7 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::input::fields;
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Folder, Notify, Role, form};
+use chrono_flow_model::{Folder, Notify, Permit, form};
 use chrono_flow_ui::pages::edit::{FolderForm, Input, Mistake, Typed, fill_folder, folder_form, read_folder};
 
 use super::offers::{mistake, offers};
@@ -54,13 +54,13 @@ fn notify_in(context: &Context, typed: &Typed) -> Result<Notify, Vec<Mistake>> {
     if !mistakes.is_empty() {
         return Err(mistakes);
     }
-    checked(context, fields).map(|folder| folder.notify).map_err(|problem| vec![mistake(&problem)])
+    checked(context, fields).map(|settings| settings.folder.notify).map_err(|problem| vec![mistake(&problem)])
 }
 
 async fn load(context: &Context, query: &Query) -> Result<(String, Folder), Problem> {
     let missing = || Problem::invalid_parameter("folder", "this page needs a folder, as in `/ui/folder?folder=billing`");
     let path = lookup::folder(context, query).await?.ok_or_else(missing)?;
-    if context.caller.rights.on_folder(&path) < Some(Role::Editor) {
+    if !context.caller.rights.over_folder(&path).has(Permit::Edit) {
         return Err(Problem::forbidden(format!("this needs the role `editor` on the folder `{path}`")));
     }
     context.engine.catch_up().await;

@@ -78,6 +78,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
     let mut backfills = context.engine.backfills(Some(job.id));
     backfills.retain(|backfill| backfill.ended_at.is_none_or(|at| visit.now().since(at) < ENDED_BACKFILL_MS));
     let shown = if has_grid { ties.flow.steps.iter().filter_map(|step| step.job_id).collect() } else { vec![job.id] };
+    let policies = context.engine.policies(Some(&job.spec.name));
     let page = JobPage {
         deadlines: shown.into_iter().filter_map(|job| context.engine.deadline(job)).collect(),
         job,
@@ -92,7 +93,12 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         occurrence,
         occurrences: &newest.occurrences,
         last,
-        workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
+        workers: workers
+            .iter()
+            .filter(|worker| {
+                worker.state == WorkerState::Ready && worker.matches(&job.spec) && policies.iter().all(|it| it.allows(&worker.id))
+            })
+            .count(),
         rule: context.engine.notification_rule(job.id),
         history,
         ties,
@@ -114,7 +120,7 @@ fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
     let reports = |root| engine.notification_rule(root).is_some_and(|rule| rule.on.contains(&Event::Failure));
     let root = flow.steps.iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let reporting_root = root.filter(|root| !spec.after.is_empty() && root.job_id.is_none_or(reports)).cloned();
-    Ties { flow, reporting_root, linked, deleted: engine.deleted_links(job.id) }
+    Ties { flow, reporting_root, linked, deleted: engine.deleted_links(job.id), is_flow_forbidden: engine.starts_only(job.id) }
 }
 
 /// The fields that differ from their defaults.

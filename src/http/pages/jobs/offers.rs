@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Role, Target, TargetKind};
+use chrono_flow_model::{Permit, Target, TargetKind};
 use chrono_flow_store::JobFilter;
 use chrono_flow_ui::pages::edit::{Mistake, Offers};
 
@@ -20,7 +20,7 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
         Namer::AllJobs | Namer::Cluster => "",
     };
     let (rights, notifications) = (&context.caller.rights, context.engine.notifications());
-    let may_start = |target: &Target| target.job.as_deref().and_then(|job| rights.on_job(job)) >= Some(Role::Operator);
+    let may_start = |target: &Target| target.job.as_deref().is_some_and(|job| rights.over_job(job).has(Permit::Operate));
     let is_usable = |target: &Target| (name.is_empty() || target.serves(namer)) && (target.kind != TargetKind::Job || may_start(target));
     let targets = notifications.targets.iter().filter(|(_, target, _)| is_usable(target));
     let folders = if folders_of(name).next().is_some() { context.engine.folders().await.unwrap_or_default() } else { Vec::new() };
@@ -31,7 +31,7 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
     Offers {
         targets: targets.map(|(name, target, _)| (name.clone(), target.kind.name())).collect(),
         inherited: above.chain([(String::new(), notifications.announcements.notify)]).collect(),
-        is_partly_hidden: folders_of(name).any(|path| rights.on_folder(path).is_none()),
+        is_partly_hidden: folders_of(name).any(|path| !rights.over_folder(path).has(Permit::See)),
         workers: workers.into_iter().map(|worker| (worker.id, worker.labels)).collect(),
         calendars: context.engine.calendars().iter().map(|calendar| calendar.name.clone()).collect(),
         time_zone: context.settings.time_zone.clone(),
@@ -41,7 +41,7 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
 
 /// The jobs that the job with this name may follow or need, those of its own folder first, and the locks that it may take.
 pub async fn links(context: &Context, name: &str) -> (Vec<String>, Vec<String>) {
-    let is_usable = |other: &String| context.caller.rights.on_job(other) >= Some(Role::Editor);
+    let is_usable = |other: &String| context.caller.rights.over_job(other).has(Permit::Edit);
     let mut jobs = Vec::new();
     for folder in folders_of(name).take(1).map(|folder| Some(folder.to_owned())).chain([None]) {
         let found = context.engine.jobs(&JobFilter { folder, ..JobFilter::default() }, None, NAMES_OFFERED).await.unwrap_or_default();

@@ -15,7 +15,7 @@ use chrono_flow_model::occurrences::health::Undone;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::output::last_line;
-use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Role, Run, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Permit, Run, RunState, Trigger, UnixMs, Verdict};
 use chrono_flow_ui::pages::overview::EARLIER_SHOWN;
 use chrono_flow_ui::pages::overview::attention::Concern;
 
@@ -124,7 +124,7 @@ async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, families: &[Family
         is_retried: occurrence.is_some_and(|it| it.result == OccurrenceResult::Open && it.is_repaired),
         culprit: culprit.as_ref().map(|run| run.id),
         last_line: tail(visit, culprit.as_ref().filter(|run| run.state != RunState::Succeeded)).await,
-        may_repair: visit.context.caller.rights.on_job(&job.spec.name) >= Some(Role::Operator),
+        may_repair: visit.context.caller.rights.over_job(&job.spec.name).has(Permit::Operate),
     }
 }
 

@@ -7,12 +7,11 @@ use hyper::header::HeaderMap;
 use serde_json::{Map, json};
 
 use crate::api::lookup;
-use crate::api::rights::{access, tokens};
+use crate::api::rights::{access, grants};
 use crate::context::Context;
 use crate::message::form::Form;
 use crate::message::json;
 use crate::message::problem::Problem;
-use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::pairs::named_values;
@@ -59,9 +58,8 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
 
 /// Adds the right to the existing rule for exactly these conditions, if there is one.
 async fn grant(context: &Context, form: &Form) -> Result<(), Problem> {
-    let [kind, who, role, folder] = ["kind", "who", "role", "folder"].map(|name| form.text(name));
-    let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
-    let grant = Grant { role: tokens::role(role)?, folder };
+    let [kind, who] = ["kind", "who"].map(|name| form.text(name));
+    let grant = grants::checked(context, vec![grants::of_form(form)?]).await?.remove(0);
     if !(1..=limits::CLAIM_CHARS_MAX).contains(&who.chars().count()) {
         let allowed = format!("a name or an email address, with 1 to {} characters", limits::CLAIM_CHARS_MAX);
         return Err(Misfit::value("who", format!("{} characters", who.chars().count()), allowed).into());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 
 use crate::api::rights::audit::{self, Place};
+use crate::auth::guard;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::query;
@@ -97,10 +98,11 @@ async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<Place
     // Without filters, the first read is enough.
     let mut limit = SHOWN + 1;
     loop {
-        let audit::Page { records, is_from_ledger } = audit::page(context, before, limit as u32).await?;
+        let guard::AuditPage { records, next, is_from_ledger } = context.engine.audit_page(before, limit).await?;
         found.is_from_ledger |= is_from_ledger;
         // Clocks differ, so one record that is too old does not prove that the next ones are.
-        let is_last = records.len() < limit || records.iter().all(|record| wanted.is_too_old(record));
+        let is_last = next.is_none() || !records.is_empty() && records.iter().all(|record| wanted.is_too_old(record));
+        let has_stopped_early = records.len() < limit;
         for record in records {
             let is_match = wanted.matches(&record);
             if is_match && found.records.len() == SHOWN || found.searched == SEARCHED_MAX {
@@ -111,8 +113,8 @@ async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<Place
             found.oldest = Some(record.at).filter(|_| !record.action.is_empty()).or(found.oldest);
             found.records.extend(is_match.then_some(record));
         }
-        if is_last || is_from_ledger {
-            return Ok(Found { next: before.filter(|_| !is_last), ..found });
+        if is_last || is_from_ledger || has_stopped_early {
+            return Ok(Found { next: next.filter(|_| !is_last), ..found });
         }
         limit = BATCH;
     }

@@ -114,6 +114,10 @@ async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str, 
         Outcome::Known(identity, note) => (identity, note),
         Outcome::Again(retry) => return Ok(Next::Again(retry)),
     };
+    // With a note, the provider has failed to send some claims.
+    if note.is_none() && !identity.has_too_many_groups() {
+        context.engine.end_unfounded(&identity).await?;
+    }
     let notes: Vec<String> = note.into_iter().chain(identity.gaps()).collect();
     let caller = Caller::of_identity(context.engine.grants_of(&identity).await?, identity, context.caller.address)
         .map_err(|refusal| Problem::forbidden([vec![refusal.detail], notes].concat().join(". ")))?;

@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
+use crate::api::rights::grants;
 use crate::api::rights::tokens::{self, DAY_MS, Holder};
 use crate::context::Context;
+use crate::message::form::Form;
 use crate::message::problem::Problem;
-use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
+use chrono_flow_model::Misfit;
 use chrono_flow_model::rights::token;
-use chrono_flow_model::{Grant, Misfit};
 use chrono_flow_ui::{self as ui, TokensPage};
 
-const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[], warnings: &[] };
+const NOTHING: TokensPage =
+    TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[], warnings: &[], owner: None };
 
 /// `GET /ui/tokens`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -27,7 +29,8 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, page: &To
     let mut tokens = context.engine.tokens();
     tokens.sort_by_key(|(_, token)| std::cmp::Reverse(token.created_at));
     let visit = Visit::of(context, &request.headers);
-    visit.answer(status, "tokens", "Tokens", &ui::tokens(&TokensPage { tokens: &tokens, ..*page }, &visit.clock))
+    let owner = Some(&context.caller.rights).filter(|_| !context.caller.may_do_all());
+    visit.answer(status, "tokens", "Tokens", &ui::tokens(&TokensPage { tokens: &tokens, owner, ..*page }, &visit.clock))
 }
 
 /// `POST /ui/tokens`: creates or revokes a token.
@@ -44,19 +47,18 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         tokens::end(&context, holder, key, form.text("cascade") == "yes").await?;
         return Ok(reply::redirect("/ui/tokens"));
     }
-    match make(&context, form.text("name"), form.text("role"), form.text("folder"), form.text("days")).await {
+    match make(&context, form).await {
         // Shown directly in the response, because the token must not appear in an address or in the history of the browser.
         Ok(made) => show(&context, &request, StatusCode::OK, &TokensPage { made: Some(&made.text), warnings: &made.warnings, ..NOTHING }),
         Err(problem) => show(&context, &request, problem.status, &TokensPage { wrong: Some(&problem.detail), ..NOTHING }),
     }
 }
 
-async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<tokens::Named, Problem> {
-    let role = tokens::role(role)?;
-    let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
+async fn make(context: &Context, form: &Form) -> Result<tokens::Named, Problem> {
+    let days = form.text("days");
     let wrong = |_| Misfit::value("days", format!("`{days}`"), "a number of days");
     let days: Option<u16> = (!days.is_empty()).then(|| days.parse().map_err(wrong)).transpose()?;
     let now = context.engine.checked_now().await?;
     let expires_at = days.map(|days| now + i64::from(days) * DAY_MS);
-    tokens::make_named(context, name, vec![Grant { role, folder }], expires_at).await
+    tokens::make_named(context, form.text("name"), vec![grants::of_form(form)?], expires_at).await
 }

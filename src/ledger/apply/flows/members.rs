@@ -50,17 +50,23 @@ impl Ledger {
         self.flows.open.iter().filter(|(_, id)| id.step.is_none()).filter_map(|(_, id)| Some((id.flow, self.group(id.flow)?)))
     }
 
+    /// The flows that are open or can be resumed.
+    #[doc(hidden)]
+    pub fn all_flows(&self) -> impl Iterator<Item = &Arc<Group>> {
+        self.flows.groups.iter().filter(|(id, _)| id.step.is_none()).map(|(_, flow)| flow)
+    }
+
     /// The flows that can be resumed, with their ends, newest first. Leaves out those of backfills.
     #[doc(hidden)]
     pub fn kept_flows(&self) -> impl Iterator<Item = (UnixMs, &Arc<Group>)> {
-        let live = self.flows.kept.iter().rev().filter(|(_, flow)| self.backfill_of(*flow).is_none());
+        let live = self.flows.kept.by_end.iter().rev().filter(|(_, flow)| self.backfill_of(*flow).is_none());
         live.filter_map(|(ended_at, flow)| Some((*ended_at, self.group(*flow)?)))
     }
 
     /// Like `kept_flows`, with those of backfills.
     #[doc(hidden)]
     pub fn resumable_flows(&self) -> impl Iterator<Item = &Arc<Group>> {
-        self.flows.kept.iter().filter_map(|(_, flow)| self.group(*flow))
+        self.flows.kept.by_end.iter().filter_map(|(_, flow)| self.group(*flow))
     }
 
     /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.

@@ -9,7 +9,7 @@ use crate::pages::flow::after;
 use crate::pages::occurrences;
 use crate::pages::overview::deadlines;
 use crate::time::Clock;
-use crate::widgets::{button, calendar_link, icon, listed, mark, plural, prose, query_value, state, warnings};
+use crate::widgets::{button, calendar_link, for_viewers, icon, listed, mark, plural, prose, query_value, state, warnings};
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
@@ -136,7 +136,7 @@ fn summary(page: &JobPage, clock: &Clock) -> Markup {
 
 fn tabs(page: &JobPage, tab: Tab) -> Markup {
     let link = |name: &str, rest: &str, is_current: bool| {
-        html! { a href={ "/ui/jobs/" (page.job.id) (rest) } aria-current=[is_current.then_some("page")] { (name) } }
+        html! { a data-needs=[(rest == "/changes").then_some("viewer")] href={ "/ui/jobs/" (page.job.id) (rest) } aria-current=[is_current.then_some("page")] { (name) } }
     };
     html! {
         nav.tabs aria-label="This job" {
@@ -174,19 +174,20 @@ pub fn starts(is_root: bool) -> [Start; 2] {
 fn actions(page: &JobPage) -> Markup {
     let job = page.job;
     let [main, other] = starts(page.is_root());
+    let (main, other) = if main.is_flow && page.ties.is_flow_forbidden { (other, main) } else { (main, other) };
     let action = |start: &Start| if start.is_flow { "run_flow" } else { "run" };
     html! {
         div.actions {
             @if job.spec.parameters.is_empty() { (button(action(&main), "job", job.id, "primary", &html! { (icon("run")) (main.label) })) }
-            @else { a.button.primary data-needs="operator" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) (main.label) "…" } }
+            @else { a.button.primary data-needs="runner" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) (main.label) "…" } }
             @if job.spec.is_enabled { (button("pause", "job", job.id, "", &html! { (icon("paused")) "Pause" })) }
             @else { (button("resume", "job", job.id, "", &html! { "Resume" })) }
             a.button data-needs="editor" href={ "/ui/jobs/" (job.id) "/edit" } { "Edit" }
             details.menu.others {
                 summary.button { "More" }
                 div {
-                    @if has_later_steps(&page.ties.flow, job.id) && job.spec.parameters.is_empty() { (button(action(&other), "job", job.id, "", &html! { (other.label) })) }
-                    @if job.spec.schedule.is_some() || job.spec.at.is_some() { a href={ "/ui/jobs/" (job.id) "/backfill" } { "Backfill…" } }
+                    @if has_later_steps(&page.ties.flow, job.id) && !page.ties.is_flow_forbidden && job.spec.parameters.is_empty() { (button(action(&other), "job", job.id, "", &html! { (other.label) })) }
+                    @if job.spec.schedule.is_some() || job.spec.at.is_some() { a data-needs="viewer" href={ "/ui/jobs/" (job.id) "/backfill" } { "Backfill…" } }
                     a data-needs="editor" href={ "/ui/new?copy=" (job.id) } { "Copy…" }
                     a data-needs="editor" href={ "/ui/export?job=" (job.id) } { "Export" }
                     a href={ "/ui/why?job=" (job.id) } { "Why didn’t it run?" }
@@ -229,7 +230,7 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
                 @if let Some(at) = spec.ends_at { dd.muted { "Until " (clock.when(at)) ", " (clock.zone_words()) } }
             }
             @if let Some(name) = &spec.calendar {
-                div { dt { "Calendar" } dd { a href=(calendar_link(name)) { bdi { (name) } } } dd.muted { (when_closed(spec)) } }
+                div { dt { "Calendar" } dd { (for_viewers(name.to_string(), &html! { a href=(calendar_link(name)) { bdi { (name) } } })) } dd.muted { (when_closed(spec)) } }
             }
             @if let Some((first, more)) = page.next.split_first() {
                 div {

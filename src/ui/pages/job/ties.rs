@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use crate::pages::flow::{condition, spread};
-use crate::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
+use crate::widgets::{NAMES_LISTED, for_viewers, icon, listed, lock_link, plural};
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::{Job, JobFlow, JobId, JobSpec, JobStep};
 
@@ -18,6 +18,8 @@ pub struct Ties {
     pub linked: BTreeMap<Box<str>, JobId>,
     /// The names in `after` and `needs` whose jobs were deleted.
     pub deleted: Vec<String>,
+    /// The reader may start the job, but not all of its later steps.
+    pub is_flow_forbidden: bool,
 }
 
 pub fn has_later_steps(flow: &JobFlow, job: JobId) -> bool {
@@ -75,7 +77,7 @@ impl Ties {
             @if !spec.locks.is_empty() {
                 div {
                     dt { "Locks" }
-                    dd { @for (index, lock) in spec.locks.iter().enumerate() { @if index > 0 { ", " } a href=(lock_link(lock)) { bdi { (lock) } } } }
+                    dd { @for (index, lock) in spec.locks.iter().enumerate() { @if index > 0 { ", " } (for_viewers(&**lock, &html! { a href=(lock_link(lock)) { bdi { (lock) } } })) } }
                     (wait)
                 }
             }

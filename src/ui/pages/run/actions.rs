@@ -110,7 +110,7 @@ fn again(run: &Run, job: &Job) -> Markup {
         @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
         (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
         @if !job.spec.parameters.is_empty() {
-            a.button data-needs="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
+            a.button data-needs="runner" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
         }
     }
 }

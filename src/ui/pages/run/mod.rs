@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use crate::markdown::description;
 use crate::output::{Sheet, last_lines, lines};
 use crate::time::Clock;
-use crate::widgets::{icon, lock_link, prose, result, word};
+use crate::widgets::{for_viewers, icon, lock_link, prose, result, word};
 use chrono_flow_model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
 use chrono_flow_model::runs::ending::{note, size, span};
 use chrono_flow_model::text::shell::quoted;
@@ -67,6 +67,15 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                 @if let Some(root) = page.occurrences.first() { (occurrences::notice(root, Some(run), clock)) }
             }
             div data-live="excerpt" { @if let Some(it) = &page.excerpt { (excerpt(it, run)) } }
+            @if !run.secrets.is_empty() {
+                p.given #secrets {
+                    span.muted { "Secrets" }
+                    @for secret in &run.secrets {
+                        " " code { bdi { (secret.path) } } " "
+                        span.muted { @if let Some(at) = secret.changed_at { "stored " (clock.when(at)) } @else { "file on the worker" } }
+                    }
+                }
+            }
             @if !run.parameters.is_empty() {
                 p.given { span.muted { "Parameters" } @for (name, value) in &run.parameters { " " code { (name) "=" bdi { (value) } } } }
             }
@@ -94,7 +103,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                             dt { "Processor time" } dd { (span(i64::try_from(cpu_ms).unwrap_or(i64::MAX))) }
                             dt { "Peak memory" } dd { (run.memory_peak_bytes.map_or("Too small to measure".to_owned(), size)) }
                         }
-                        @for lock in page.spec.iter().flat_map(|spec| &spec.locks) { dt { "Lock" } dd { a href=(lock_link(lock)) { bdi { (lock) } } } }
+                        @for lock in page.spec.iter().flat_map(|spec| &spec.locks) { dt { "Lock" } dd { (for_viewers(&**lock, &html! { a href=(lock_link(lock)) { bdi { (lock) } } })) } }
                         dt { "Version" } dd { (version(page)) }
                         dt { "Run" } dd { code { (run.id) } }
                     }
@@ -155,7 +164,7 @@ fn version(page: &RunPage) -> Markup {
         @match page.job {
             None => { (revision) ", of a deleted job" }
             Some(job) => {
-                a href={ "/ui/jobs/" (job.id) "/changes" } { (revision) }
+                (for_viewers(revision, &html! { a href={ "/ui/jobs/" (job.id) "/changes" } { (revision) } }))
                 @if job.revision == revision { ", the current one" } @else { ", changed since" }
             }
         }

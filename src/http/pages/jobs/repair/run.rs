@@ -12,7 +12,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::{JobFlow, RepairRequest, Role, RunId, Values};
+use chrono_flow_model::{JobFlow, Permit, RepairRequest, RunId, Values};
 use chrono_flow_ui::Clock;
 use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat};
 
@@ -40,7 +40,7 @@ pub async fn ask_to_mark(context: Arc<Context>, request: Request) -> Answer {
 async fn ask(context: &Arc<Context>, request: Request, title: &str, form: impl FnOnce(&RepairPage, &Clock) -> Markup) -> Answer {
     let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = lookup::load(context, run.job_id).await?;
-    if context.caller.rights.on_job(&job.spec.name) < Some(Role::Operator) {
+    if !context.caller.rights.over_job(&job.spec.name).has(Permit::Operate) {
         return Err(Problem::forbidden(format!("this needs the role `operator` on the job `{}`", job.spec.name)));
     }
     let occurrences = context.engine.occurrences_with(run.id).await?;
