@@ -86,7 +86,7 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_OIDC_AUDIENCE", value_name = "AUDIENCE", help_heading = "Identity provider")]
     pub(super) oidc_audience: Option<String>,
 
-    /// The maximum number of jobs with metrics of their own. Failing jobs come first. [default: 1000]
+    /// The number of jobs with metrics of their own, apart from a reserve for each top folder. Failing jobs come first. [default: 1000]
     #[arg(long, env = "CHRONO_FLOW_METRICS_JOBS", value_name = "COUNT")]
     pub(super) metrics_jobs: Option<usize>,
 

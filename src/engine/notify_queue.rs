@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Reading;
 use chrono_flow_ledger::{About, Ledger, Message};
+use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::{Event, JobId};
 
 /// How long messages about a folder are collected into one. The second limit applies shortly after an earlier message about the same
@@ -19,6 +20,8 @@ const GATHER_MS: i64 = 5_000;
 const GATHER_AGAIN_MS: i64 = 60_000;
 /// Maximum number of messages in flight to one target.
 const AT_ONCE_MAX: usize = 4;
+/// A top folder with fewer ready messages for a target goes first, in steps of this number.
+const BACKLOG_STEP: usize = 20;
 /// The pause after a failure. It doubles from the first limit to the second. Also applies to a single message.
 const REST_MS_MIN: i64 = 1_000;
 const REST_MS_MAX: i64 = 300_000;
@@ -110,6 +113,16 @@ fn subject(message: &Message) -> Subject<'_> {
     }
 }
 
+/// The target of a message, and the top folder that it is about. None for the cluster.
+fn lane(message: &Message) -> (&str, Option<&str>) {
+    let folder = match &message.about {
+        About::Jobs { folder: Some(folder), .. } => folder.split('/').next(),
+        About::Jobs { runs, .. } => runs.first().map(|(run, _)| top_of(&run.job_name)),
+        About::Cluster { .. } => None,
+    };
+    (&message.target, folder)
+}
+
 impl NotifyQueue {
     /// A queue that keeps to the rate of each kind of target.
     #[doc(hidden)]
@@ -138,8 +151,10 @@ impl NotifyQueue {
                 Place::Waits | Place::Arrived => {}
             }
         }
-        // Messages that have failed by themselves go last.
-        ready.sort_by_key(|(failures, ..)| *failures);
+        // Messages that have failed by themselves go last, and no team waits for the flood of another.
+        let mut backlogs = BTreeMap::<_, usize>::new();
+        ready.iter().for_each(|(.., message)| *backlogs.entry(lane(message)).or_default() += 1);
+        ready.sort_by_cached_key(|(failures, _, message)| (*failures, backlogs[&lane(message)] / BACKLOG_STEP));
         let mut rooms = BTreeMap::new();
         for (_, number, message) in ready {
             let room = *rooms.entry(&message.target).or_insert_with(|| self.room(ledger, &message.target, now.boot_ms));

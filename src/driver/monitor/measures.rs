@@ -11,7 +11,7 @@ use chrono_flow_engine::api::{JobMeasures, Measures};
 use chrono_flow_engine::gate::lock_infos;
 use chrono_flow_engine::query::search;
 use chrono_flow_engine::query::troubles::Queue;
-use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_ledger::{Ledger, OpenRun, Shares};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{Concern, JobHealth, JobId, LockInfo, UnixMs};
 
@@ -23,7 +23,7 @@ const RECALL_WAIT: Duration = Duration::from_secs(2);
 const LOCKS_MAX: usize = 1_000;
 
 impl EngineState {
-    /// The values for `/metrics`, for at most `jobs_max` jobs. Only the leader reports jobs.
+    /// The values for `/metrics`, for `jobs_max` jobs and the reserves of top folders. Only the leader reports jobs.
     pub async fn measure(self: &Arc<EngineState>, jobs_max: usize) -> Measures {
         let (ledger, status) = (self.shared.ledger(), self.shared.status());
         let mut measures = Measures {
@@ -58,8 +58,18 @@ impl EngineState {
         let mut first = self.late(ledger, self.clock.wall());
         first.extend(troubled);
         first.extend(ledger.watches().filter(|(_, watch)| watch.is_overdue()).map(|(job, _)| job));
-        let others = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().id).filter(|id| !first.contains(id));
-        first.iter().copied().chain(others).take(jobs_max).collect()
+        let others = ledger.jobs_after(JobId(i64::MIN)).filter(|job| !first.contains(&job.head().id));
+        let mut shares = Shares::new(jobs_max as u64);
+        let mut chosen = Vec::new();
+        for job in first.iter().filter_map(|id| ledger.packed_job(*id)).chain(others).map(|job| job.head()) {
+            if shares.admits(job.name) {
+                shares.change(job.name, 1);
+                chosen.push(job.id);
+            } else if shares.is_exhausted() {
+                break;
+            }
+        }
+        chosen
     }
 
     /// Jobs with a scheduled run that should have started on a worker by now.
@@ -80,7 +90,7 @@ impl EngineState {
 
     /// The jobs in trouble. During an upgrade, the ledger does not have them yet, so the history stands in.
     async fn troubles_of_jobs(&self, ledger: &Ledger, jobs_max: usize) -> BTreeMap<JobId, Arc<JobHealth>> {
-        let mut troubles = BTreeMap::from_iter(ledger.health().iter().take(jobs_max).map(|(job, health)| (job, health.clone())));
+        let mut troubles = BTreeMap::from_iter(ledger.health().iter().map(|(job, health)| (job, health.clone())));
         if (ledger.level() < OCCURRENCES || ledger.health().is_recalling())
             && let Ok(Ok((earlier, _))) = tokio::time::timeout(RECALL_WAIT, Reader::strict(self).troubles(JobId(0), jobs_max as u32)).await
         {

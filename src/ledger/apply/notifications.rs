@@ -4,8 +4,8 @@
 //! - A message stays until it is delivered or given up.
 //! - A message about a folder can collect more runs while it is open. The leader closes it before sending it, so a repeated message has the
 //!   same id and the same text.
-//! - Messages are bounded. Beyond `WAITING_MAX` for one target, further ones are only counted, in a message about all jobs. PagerDuty
-//!   keeps the newest one for each job instead.
+//! - Messages are bounded. Beyond `WAITING_MAX` for one target, further ones are only counted, in a message about their top folder.
+//!   PagerDuty keeps the newest one for each job instead.
 //! - Jobs without a notification rule use no memory here.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use crate::command::{NotificationUpdate, Reply};
 use crate::messages::{ALL, About, Message};
 use crate::packed::PackedJob;
 use crate::state::Ledger;
-use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::jobs::folder::{folders_of, top_of};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::cluster::bundled;
 use chrono_flow_model::notifications::health::is_failure_of;
@@ -32,6 +32,10 @@ use chrono_flow_model::{
 const WAITING_MAX: u32 = 2_000;
 /// How many runs a message names. Further ones are counted.
 const RUNS_MAX: usize = 20;
+/// Up to this number, it also names the first run of each other top folder.
+const NAMED_MAX: usize = 100;
+/// From this number of waiting messages on, all top folders share those that count.
+const COUNTING_MAX: u32 = 2 * WAITING_MAX;
 
 impl Ledger {
     pub fn target(&self, name: &str) -> Option<Target> {
@@ -246,7 +250,9 @@ impl Ledger {
         } else if self.is_monitor(target, TargetKind::Healthchecks) {
             // A recovery needs no message of its own, because it is a success.
             (event != Event::Recovery).then(|| self.fail_check(target, at, event, run))
-        } else if let Some(folder) = if self.is_full(target) { Some(ALL) } else { folder } {
+        } else if self.is_full(target) {
+            Some(self.count_beyond_limit(target, at, event, run))
+        } else if let Some(folder) = folder {
             Some(self.collect(target, at, event, folder, run))
         } else {
             Some(self.add(target.into(), at, alone(run), false))
@@ -267,15 +273,23 @@ impl Ledger {
         self.notifications.targets.get(target).is_some_and(|delivery| delivery.waiting >= WAITING_MAX)
     }
 
+    /// Each top folder has its own count, so that the flood of one team does not hide the alarm of another.
+    pub(super) fn count_beyond_limit(&mut self, target: &str, at: UnixMs, event: Event, (run, failures): (Arc<Run>, u32)) -> u64 {
+        let folder = if self.has_reserves() && self.standing(target).waiting < COUNTING_MAX { top_of(&run.job_name) } else { ALL };
+        self.collect(target, at, event, folder, (run.clone(), failures))
+    }
+
     /// Adds a run to the open message about a folder. Returns the number of that message.
     pub(super) fn collect(&mut self, target: &str, at: UnixMs, event: Event, folder: &str, run: (Arc<Run>, u32)) -> u64 {
         let key = (target.into(), event, folder.into());
+        let named_max = if self.has_reserves() { NAMED_MAX } else { RUNS_MAX };
         if let Some(number) = self.notifications.open.get(&key)
             && let Some(Message { about: About::Jobs { runs, count, .. }, .. }) =
                 self.notifications.messages.get_mut(number).map(Arc::make_mut)
         {
             *count = count.saturating_add(1);
-            if runs.len() < RUNS_MAX {
+            let top = top_of(&run.0.job_name);
+            if runs.len() < RUNS_MAX || runs.len() < named_max && runs.iter().all(|(named, _)| top_of(&named.job_name) != top) {
                 runs.push(run);
             }
             return *number;

@@ -3,8 +3,10 @@
 //!
 //! - `group`: one group. `state`: all of them. `round`: the current go at a flow.
 //! - `turns`: the members that may start. `result`: the result of a group.
+//! - `kept`: the index of the flows that can be resumed.
 
 mod group;
+mod kept;
 mod result;
 mod round;
 mod state;

@@ -13,6 +13,7 @@ use crate::messages::read_map;
 use crate::ties::Ties;
 
 use super::group::{Broken, Group, Member};
+use super::kept::KeptFlows;
 use super::round::Round;
 
 /// The part of the ledger for flows and locks. A format of level 5, except for the indexes, which are built anew from a snapshot.
@@ -53,11 +54,8 @@ pub(crate) struct FlowState {
     /// Open groups, by the job of their first member.
     #[serde(skip)]
     pub open: OrdSet<(JobId, GroupId)>,
-    /// Flows that can be resumed, by their end.
     #[serde(skip)]
-    pub kept: OrdSet<(UnixMs, RunId)>,
-    #[serde(skip)]
-    pub kept_bytes: u64,
+    pub kept: KeptFlows,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -1,5 +1,7 @@
 //! Helpers for the maps of the ledger: they save time and memory, and change no result. `tree` is a map of our own.
+//! `shares` counts what each top folder uses of a limit.
 
+mod shares;
 mod tree;
 
 use std::cmp::Ordering;
@@ -8,6 +10,7 @@ use std::ops::RangeBounds;
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdSet;
 
+pub use shares::Shares;
 pub(super) use tree::Tree;
 
 /// Finds a setting by its kind and key, without a copy of them.

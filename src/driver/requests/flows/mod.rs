@@ -52,6 +52,9 @@ impl FlowsApi for EngineHandle {
     }
 
     async fn resume_flow(&self, flow: &Flow, from: Option<JobId>, requester: Requester) -> Result<(), EngineError> {
+        if from.is_none() && flow.is_resumable && !self.inner.shared.current().has_made(&self.inner.request(&requester)) {
+            self.inner.check_resumed_values(flow)?;
+        }
         let resume = self.inner.resume_command(self.request_time().await?, flow, from, &requester).await?;
         let first = names(&self.inner.shared.current(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
         let audit = self.inner.audited(&requester, "resume_flow", object(flow, &first));

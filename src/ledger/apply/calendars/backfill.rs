@@ -11,8 +11,9 @@ use crate::apply::turn::Turn;
 use crate::backfills::OpenBackfill;
 use crate::command::{Effect, Reply, Request, Unfit};
 use crate::groups::{Group, derived_id};
-use crate::maps::within;
+use crate::maps::{Shares, within};
 use crate::state::{Ledger, OpenRun, RequestResult};
+use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
@@ -69,7 +70,7 @@ impl Ledger {
             return Reply::Stale { current: job.head().revision };
         } else if let Some(other) = self.backfill_between(job_id, from, until) {
             return Unfit::BackfillOverlaps(other).into();
-        } else if self.past.open.len() >= limits::OPEN_BACKFILLS_MAX {
+        } else if !self.has_room_for(job.head().name, limits::OPEN_BACKFILLS_MAX, self.open_backfills().map(|it| it.job.head().name)) {
             return Unfit::TooManyBackfills.into();
         }
         self.past.open.insert(id, Arc::new(OpenBackfill { progress, job, as_of: self.watermark, took_ms, window: BTreeMap::new() }));
@@ -220,13 +221,28 @@ impl Ledger {
             _ => (BackfillState::Succeeded, None),
         };
         let ended = Backfill { state, cause, ended_at: Some(at), ..progress.clone() };
-        if self.past.ended.len() >= limits::ENDED_BACKFILLS_MAX {
-            self.past.ended = self.past.ended.without_min().1;
-        }
+        self.make_room_for(&ended);
         self.past.of_job.remove(&(ended.job_id, id));
         self.past.open.remove(&id);
         Alarms(self).report_backfill(at, &ended);
         self.past.ended.insert(id, Arc::new(ended));
         Some(())
+    }
+
+    /// Forgets the oldest ended backfills of the folder that has most, as far as the limit demands.
+    fn make_room_for(&mut self, new: &Backfill) {
+        if self.past.ended.len() < limits::ENDED_BACKFILLS_MAX {
+            return;
+        } else if !self.has_reserves() {
+            self.past.ended = self.past.ended.without_min().1;
+            return;
+        }
+        let mut shares = Shares::of(limits::ENDED_BACKFILLS_MAX, self.past.ended.values().map(|it| &*it.job_name).chain([&*new.job_name]));
+        while let Some(folder) = shares.excess()
+            && let Some(oldest) = self.past.ended.values().find(|it| top_of(&it.job_name) == folder).cloned()
+        {
+            shares.change(&oldest.job_name, -1);
+            self.past.ended.remove(&oldest.id);
+        }
     }
 }

@@ -77,7 +77,9 @@ impl Ledger {
             _ if old.map(|old| &old.calendar) == calendar.as_deref() => return Reply::Done,
             None if self.jobs_with_calendar(&name).next().is_some() => return Unfit::CalendarNamed.into(),
             Some(_) if self.lacks_room(0) => return Reply::Full,
-            Some(_) if old.is_none() && self.calendars().count() >= limits::CALENDARS_MAX => return Unfit::TooManyCalendars.into(),
+            Some(_) if old.is_none() && !self.has_room_for(&name, limits::CALENDARS_MAX, self.calendars().map(|it| &*it.name)) => {
+                return Unfit::TooManyCalendars.into();
+            }
             Some(_) if self.partial.is_some() || self.watermark < beyond => return Reply::NotYet,
             _ => {}
         }

@@ -18,8 +18,10 @@ impl Ledger {
 
     /// Forgets the oldest flows beyond the limits. The watermark tells their age, because only good clocks move it.
     pub(crate) fn expire_flows(&mut self) {
-        while let Some((ended_at, flow)) = self.flows.kept.get_min().copied()
-            && (self.watermark.since(ended_at) > limits::FLOW_KEPT_MS || self.flows.kept_bytes > limits::KEPT_FLOWS_BYTES_MAX)
+        let watermark = self.watermark;
+        let is_old = |(ended_at, _): &(UnixMs, RunId)| watermark.since(*ended_at) > limits::FLOW_KEPT_MS;
+        while let Some((ended_at, flow)) =
+            self.flows.kept.by_end.get_min().copied().filter(is_old).or_else(|| self.flows.kept.excess(self.has_reserves()))
         {
             self.flows.stop_keeping(ended_at, flow);
             self.forget_flow(flow);
@@ -55,13 +57,16 @@ impl FlowState {
     }
 
     pub(super) fn keep_flow(&mut self, ended_at: UnixMs, flow: RunId) {
-        self.kept.insert((ended_at, flow));
-        self.kept_bytes += self.bytes_of(flow);
+        self.kept.insert((ended_at, flow), &self.root_name(flow), self.bytes_of(flow));
     }
 
     pub(crate) fn stop_keeping(&mut self, ended_at: UnixMs, flow: RunId) {
-        self.kept.remove(&(ended_at, flow));
-        self.kept_bytes = self.kept_bytes.saturating_sub(self.bytes_of(flow));
+        self.kept.remove((ended_at, flow), &self.root_name(flow), self.bytes_of(flow));
+    }
+
+    /// The name when the flow began, so that no rename moves it to another folder's share.
+    fn root_name(&self, flow: RunId) -> Arc<str> {
+        self.flow(flow).and_then(|flow| flow.members.first()).map(|root| root.name.clone()).unwrap_or_default()
     }
 
     fn bytes_of(&self, flow: RunId) -> u64 {

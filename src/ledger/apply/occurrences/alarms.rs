@@ -182,7 +182,7 @@ impl Alarms<'_> {
                 let number = self.0.add(target.clone(), at, About::Jobs { event, folder: None, runs: vec![run], count: 1 }, false);
                 self.attach(number, report);
             } else {
-                let number = self.0.collect(target, at, event, ALL, run);
+                let number = self.0.count_beyond_limit(target, at, event, run);
                 self.attach(number, report);
             }
         }
@@ -192,12 +192,12 @@ impl Alarms<'_> {
     fn attach(&mut self, number: u64, report: &Report) {
         if let Some(message) = self.0.notifications.messages.get(&number)
             && let About::Jobs { runs, count, .. } = &message.about
-            && *count == runs.len() as u64
+            && (*count == runs.len() as u64 || runs.last().is_some_and(|(last, _)| Arc::ptr_eq(last, &report.run)))
         {
-            self.0
-                .work
-                .details
-                .insert((message.id, count.saturating_sub(1) as u32), (report.run.job_id, report.run.id, Arc::new(report.detail.clone())));
+            self.0.work.details.insert(
+                (message.id, runs.len().saturating_sub(1) as u32),
+                (report.run.job_id, report.run.id, Arc::new(report.detail.clone())),
+            );
         }
     }
 

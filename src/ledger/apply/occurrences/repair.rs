@@ -71,7 +71,7 @@ pub(super) fn repair_ended(ledger: &mut Ledger, turn: &Turn, occurrence @ (root,
         return;
     }
     let ended = ledger.flows.at(root, due).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
-    for (ended_at, id) in Vec::from_iter(ended.filter(|kept| ledger.flows.kept.contains(kept))) {
+    for (ended_at, id) in Vec::from_iter(ended.filter(|kept| ledger.flows.kept.by_end.contains(kept))) {
         ledger.flows.stop_keeping(ended_at, id);
         ledger.forget_flow(id);
     }
