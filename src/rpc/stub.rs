@@ -1,7 +1,7 @@
 //! The calling side of a connection, for the clients that tarpc generates. A call writes its own frame. tarpc's stub has two channels and a
 //! timer wheel for each connection, which is too much for a controller with thousands of them.
 //!
-//! Callers limit the time of their calls, with `bounded`. They must be on the runtime of the driver, because they poll its socket.
+//! Callers limit the time of their calls, with `bounded`.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

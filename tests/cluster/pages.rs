@@ -55,3 +55,15 @@ fn an_open_page_reports_the_death_of_the_leader_recovers_and_keeps_what_was_type
     browser.until("location.pathname === '/ui/jobs/1'");
     assert_eq!(cluster.api_of(leader).get("/jobs/1").expect(200)["command"], "echo typed with care");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn every_controller_shows_the_output_of_a_running_command_at_each_request() {
+    let cluster = Cluster::start();
+    let run = cluster.api().run_now(&cluster.api().create_manual("long", "echo $((6 * 7)) rows; sleep 60"), None);
+    for id in cluster.up() {
+        let has_output = || cluster.api_of(id).get(&format!("/ui/runs/{}", run["id"].as_str().unwrap())).text.contains("42 rows");
+        eventually("the command has printed", || has_output().then_some(()));
+        assert!((0..10).all(|_| has_output()), "controller {id}");
+    }
+}

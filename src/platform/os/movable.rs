@@ -1,4 +1,6 @@
-//! A socket that follows its user to another runtime. Only the handshake shows which thread should serve a connection.
+//! A socket that follows its reader to another runtime. Only the handshake shows which thread should serve a connection.
+//!
+//! A write never moves it, because the reader would then not be woken.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -24,6 +26,10 @@ impl Movable {
         if std::mem::replace(&mut self.home, here) != here {
             self.stream = self.stream.take().map(|stream| TcpStream::from_std(stream.into_std()?)).transpose()?;
         }
+        self.stream()
+    }
+
+    fn stream(&mut self) -> io::Result<Pin<&mut TcpStream>> {
         self.stream.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
@@ -36,14 +42,14 @@ impl AsyncRead for Movable {
 
 impl AsyncWrite for Movable {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.here()?.poll_write(context, bytes)
+        self.stream()?.poll_write(context, bytes)
     }
 
     fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         match bytes {
             // `send` is cheaper than `writev`.
-            [one] => self.here()?.poll_write(context, one),
-            _ => self.here()?.poll_write_vectored(context, bytes),
+            [one] => self.stream()?.poll_write(context, one),
+            _ => self.stream()?.poll_write_vectored(context, bytes),
         }
     }
 
@@ -56,6 +62,6 @@ impl AsyncWrite for Movable {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.here()?.poll_shutdown(context)
+        self.stream()?.poll_shutdown(context)
     }
 }
