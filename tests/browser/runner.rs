@@ -70,10 +70,16 @@ fn a_runner_signs_in_on_a_phone_fills_the_form_and_watches_the_output() {
 
     browser.fill("[name='value.CUSTOMER']", "c-1042");
     browser.click("option[value=us]");
+    browser.eval("void (window.send = fetch, window.gate = Promise.withResolvers())");
+    browser.eval("void (window.fetch = (...all) => gate.promise.then(() => send(...all)))");
     browser.press("Run now");
+    browser.until("getComputedStyle(document.querySelector('form .primary'), '::after').content.includes('Starting')");
+    browser.eval("gate.resolve()");
     browser.sees("purging c-1042 in us before 2027-01-31, dry: false");
     fs::write(place.path("go"), "").unwrap();
     browser.sees("7 files are gone");
+    browser.sees("Start a new run…");
+    assert!(!browser.text().contains("Run the job again"), "one tap starts nothing");
     inspect(&browser, "runner-output");
     browser.go("/ui/");
     browser.sees("CUSTOMER=c-1042");

@@ -78,6 +78,7 @@ fn a_missing_or_wrong_value_starts_nothing_and_its_error_names_the_field() {
         assert_eq!(page.status, 422);
         has(&page.text, &[&format!("class=\"mistake\"><code>{name}</code>"), &format!("value={}", given["WHO"]), "The &lt;short&gt; name"]);
     }
+    has(&runner.shell.fails(1, &["job", "run", "1", "-p", "WHO=ann "]), &["a blank at its start or end"]);
     assert_eq!(runner.get("/runs").expect(200), json!([]));
     assert_eq!(runner.shell.ok(&["job", "run", "1", "--wait", "-p", "WHO=ann"]), "ann 1.10 true all 2027-01-31\n");
     let run = runner.send("POST", "/jobs/1/run", json!({"parameters": {"WHO": "a", "ROWS": 5, "DRY": false}})).expect(202);
@@ -95,4 +96,16 @@ fn a_cluster_below_level_7_refuses_rules() {
     let refused = teams.admin().send("POST", "/jobs", job(json!({"required": true})));
     assert!(refused.status >= 400 && refused.text.contains("level"), "{}", refused.text);
     teams.admin().send("POST", "/jobs", job(Value::Null)).expect(201);
+}
+
+#[test]
+fn a_flow_runs_again_with_the_value_for_its_later_step() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    apply(&admin, "[{name: a, command: 'true'}, {name: b, after: [a], command: 'true', parameters: {N: {type: integer}}}]");
+    let run = admin.shell.ok(&["job", "run", "a", "-q", "--flow", "-p", "N=0"]);
+    has(&admin.shell.fails(1, &["run", "again", run.trim()]), &["job run --flow -p"]);
+    admin.form("/ui/do", &format!("do=again_flow&run={}", run.trim()));
+    let runs = admin.get("/jobs/1/runs").expect(200);
+    assert_eq!([&runs[0]["parameters"]["N"], &runs[1]["parameters"]["N"]], ["0", "0"]);
 }

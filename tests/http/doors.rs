@@ -159,6 +159,17 @@ fn a_token_is_checked_before_it_is_made_and_never_shown_again() {
     assert_eq!(server.send("DELETE", "/tokens/nope", &[], "").problem().1, "no_such_token");
 }
 
+#[test]
+fn a_runner_is_told_if_earlier_runs_are_missing_on_the_first_page() {
+    let server = TestServer::start();
+    server.create("a/n", json!({}));
+    let runner = token(&server, "runner", Some("a"));
+    for is_away in [false, true] {
+        server.store.set_away(is_away);
+        assert_eq!(server.send("GET", "/ui/", &[&runner], "").text().contains("earlier runs are missing"), is_away);
+    }
+}
+
 fn sign_in(server: &TestServer, made: &Value, origin: &str) -> Response {
     let host = format!("host: {}", origin.split("//").nth(1).unwrap());
     let form = format!("token={}", made["token"].as_str().unwrap());

@@ -1,9 +1,9 @@
-//! Checks the values of a manual run before it is opened, so that the request gets the error.
+//! Checks the values of a manual run or a resume before it is opened, so that the request gets the error.
 
 use chrono_flow_engine::api::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::parameters::Refusal;
-use chrono_flow_model::{Edge, JobId, On, Values};
+use chrono_flow_model::{Edge, Flow, JobId, On, Reason, Run, RunState, Values};
 
 use super::shared::EngineState;
 
@@ -16,6 +16,22 @@ impl EngineState {
             return Ok(());
         }
         check(&ledger, job, &later, given)
+    }
+
+    /// Refuses a resume without `from` if all its steps would only refuse the same values again.
+    pub(crate) fn check_resumed_values(&self, flow: &Flow) -> Result<(), EngineError> {
+        let ledger = self.shared.ledger();
+        let refusal = |run: &Run| {
+            let job = ledger.job(run.job_id).filter(|job| job.revision == run.job_revision)?;
+            let refusal = job.spec.declared().refusal_in(run.error.as_ref()?, &run.parameters)?;
+            let cause = format!("{refusal}. A resume would change nothing for this step");
+            let advice = "Name the earlier step that writes the value in `from`, or change the rule";
+            Some(FlowError::new("value_refused", cause, advice).about(vec![job.spec.name.into()]))
+        };
+        let is_own_work = |run: &Run| run.state != RunState::Succeeded && run.reason != Some(Reason::Upstream);
+        let left = flow.steps.iter().map(|step| step.run.as_ref()).filter(|run| run.is_none_or(is_own_work));
+        let all: Option<Vec<FlowError>> = left.map(|run| refusal(run?)).collect();
+        all.and_then(|mut all| all.pop()).map_or(Ok(()), |error| Err(error.into()))
     }
 }
 

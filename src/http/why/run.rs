@@ -34,6 +34,10 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     if let Some(flow) = &facts.flow {
         explain_member(explanation, run, flow);
     }
+    if let Some(part) = &facts.queued_part {
+        explanation.evidence.extend(part.waits_for.iter().map(|wait| format!("The next part waits for {}.", wait.text)));
+        advise_on_wait(explanation, part, spec);
+    }
     let mut earlier: Vec<&Run> = facts.runs.iter().filter(|other| facts.is_about(other) && other.attempt < run.attempt).collect();
     earlier.sort_by_key(|run| run.attempt);
     earlier.dedup_by_key(|run| run.attempt);
@@ -49,10 +53,7 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
 
 /// A resume would bring the same value again.
 fn advise_on_value(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
-    if run.state == RunState::Failed
-        && run.started_at.is_none()
-        && let Err(Refusal { name, .. }) = spec.declared().check(&run.parameters)
-    {
+    if let Some(Refusal { name, .. }) = run.error.as_ref().and_then(|error| spec.declared().refusal_in(error, &run.parameters)) {
         explanation.advice.push(if run.flow.as_ref().is_some_and(|place| place.step > 0) {
             format!("Let an earlier step write a valid `{name}`, and repeat it: `chrono-flow run repeat {} --from JOB`.", run.id)
         } else {

@@ -17,7 +17,9 @@ addEventListener('click', event => {
 // Forms that wait for their response, or for the next page.
 let busy = new WeakSet()
 addEventListener('pageshow', event => {
-  if (event.persisted) busy = new WeakSet()
+  if (!event.persisted) return
+  busy = new WeakSet()
+  for (const button of document.querySelectorAll('button[aria-busy]')) button.removeAttribute('aria-busy')
 })
 
 addEventListener('submit', async event => {
@@ -27,12 +29,14 @@ addEventListener('submit', async event => {
   busy.add(form)
   if (form.hasAttribute('data-plain') || submitter?.hasAttribute('data-plain')) return
   event.preventDefault()
+  submitter?.setAttribute('aria-busy', 'true')
   const answer = await load(form.getAttribute('action'), { method: 'POST', body: new URLSearchParams(new FormData(form, submitter)) })
   if (answer?.redirected) {
     form.dispatchEvent(new Event('saved'))
     if (!answer.ok || answer.url !== location.href.split('#')[0]) return location.assign(answer.url)
   }
   busy.delete(form)
+  submitter?.removeAttribute('aria-busy')
   // Another Enter must not send the form again.
   if (form.contains(document.activeElement)) document.activeElement.blur()
   const refusal = refusalOf(answer)

@@ -21,8 +21,7 @@ fn a_step_without_a_valid_value_fails_before_its_command_and_that_is_told() {
         assert_has(&site.hears("ops", &["find failure"])["text"], "purge");
         assert_has(&site.why("purge", due)["answer"], cause);
         assert_has(&site.why("purge", due)["advice"], "write a valid `WHO`");
-        site.resume("purge", due);
-        site.ends("find", due, "failed");
+        assert_eq!(site.ask("resume", "purge", due, json!({}), 409)["code"], "value_refused");
         assert_eq!(site.started("purge"), NEVER);
 
         site.set_values("find", "WHO=ann");
@@ -30,6 +29,21 @@ fn a_step_without_a_valid_value_fails_before_its_command_and_that_is_told() {
         site.ends("find", due, "done");
         assert_eq!(site.notes("purge"), ["ann"]);
     }
+}
+
+#[test]
+fn a_fan_out_names_the_value_that_its_parts_have_refused_and_resumes_with_a_new_rule() {
+    let site = Site::new(FLOW);
+    site.patch("purge", json!({"fan_out": {"shards": 2}, "notify": {"to": ["team"]}}));
+    site.set_values("find", "WHO=Ann");
+    let due = site.run_to("find", "failed");
+    assert_has(&site.hears("team", &["purge failure"])["text"], "got the text");
+    assert_has(&site.why("purge", due)["answer"], "`WHO` got the text `Ann`");
+    site.ask("resume", "purge", due, json!({}), 409);
+    site.patch("purge", json!({"parameters": {"WHO": {"pattern": null}}}));
+    site.resume("purge", due);
+    site.ends("find", due, "done");
+    assert_eq!(site.notes("purge.1"), ["Ann"]);
 }
 
 #[test]

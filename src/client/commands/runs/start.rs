@@ -67,7 +67,11 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     }
     let job: JobSummary = api.get(format!("/jobs/{}", run.job_id))?.read()?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
-        return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job no longer declares. Use `job run -p`")));
+        let why = match JobFlow::continues_after(api, run.job_id) {
+            true => "does not declare. If it is for a later step, use `job run --flow -p`",
+            false => "no longer declares. Use `job run -p`",
+        };
+        return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job {why}")));
     }
     if is_part {
         note(format_args!("note: this runs all parts. To repeat only those that did not succeed: chrono-flow run resume {id}"));

@@ -15,6 +15,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::JobChange;
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;
 
@@ -100,7 +101,9 @@ async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Re
 async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = lookup::load(context, run.job_id).await?;
-    if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
+    // The root of a manual flow also has the values for later steps. An older leader would hand it those.
+    let later = if context.engine.cluster().level >= OCCURRENCES { context.engine.later_steps(job.id) } else { Vec::new() };
+    if let Some(name) = run.parameters.keys().find(|name| later.iter().chain([&job]).all(|it| !it.spec.parameters.contains_key(*name))) {
         let why = format!(
             "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now…” on the page of the job"
         );

@@ -56,7 +56,9 @@ async fn own_jobs(visit: &Visit<'_>) -> Result<Markup, Problem> {
     // A root that has succeeded must not pass for its flow. Without the database, the runs stand alone.
     let flows = BTreeMap::from_iter(runs.iter().filter_map(|run| Some((run.flow.as_ref()?.id, (run.job_id, run.scheduled_at)))));
     let families = visit.context.engine.families_at(&Vec::from_iter(flows.into_values())).await.unwrap_or_default();
-    Ok(runner::own_jobs(&page.jobs, page.total > page.jobs.len() as u64, &runs, &families, &visit.clock))
+    let is_from_ledger = history::page(&visit.context.store, &visit.context.engine, &RunFilter::default(), None, 1).await?.is_from_ledger;
+    let has_more = page.total > page.jobs.len() as u64;
+    Ok(runner::own_jobs(&runner::OwnJobs { jobs: &page.jobs, has_more, newest: &runs, families: &families, is_from_ledger }, &visit.clock))
 }
 
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {

@@ -41,6 +41,10 @@ impl GroupTurn<'_, '_> {
         let run = run.ok_or(Broken("a fan-out has parts, but no open run"))?.clone();
         let excused = if ledger.level() < OCCURRENCES && steps.members.len() == 1 { EXCUSED_BELOW_7 } else { &[Reason::Drained] };
         let mut outcome = parts.outcome_of_parts(excused, at);
+        let lost = parts.ends().filter(|end| end.state == RunState::Lost).count();
+        if let Some(error) = outcome.error.as_mut().filter(|_| lost > 0 && ledger.level() >= OCCURRENCES) {
+            *error += &format!(". Lost with a worker, and so perhaps done: {lost}");
+        }
 
         let first_start =
             if ledger.level() >= OCCURRENCES { parts.first_try() } else { parts.ends().filter_map(|end| end.started_at).min() };
@@ -51,6 +55,13 @@ impl GroupTurn<'_, '_> {
         if outcome.state != RunState::Skipped {
             // After a resume, the first parts are older than this run.
             outcome.started_at = first_start.map(|first| first.max(run.start_at).min(at));
+        }
+        // Parts that could not start have no output that tells why, and mostly share their cause.
+        if outcome.state == RunState::Failed && ledger.level() >= OCCURRENCES && parts.ends().all(|end| end.started_at.is_none()) {
+            let rows = parts.members.iter().filter_map(|part| ledger.run(part.run?));
+            if let Some(cause) = rows.filter(|row| row.state == RunState::Failed).find_map(|row| row.error) {
+                outcome.error = outcome.error.map(|count| format!("{count}: {cause}"));
+            }
         }
         ledger.close_run(turn, &run, &outcome);
         ledger.tell_end(run.id);

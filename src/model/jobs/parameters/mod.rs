@@ -69,6 +69,11 @@ impl<'a> Parameters<'a> {
         self.iter().try_for_each(|parameter| given.get(parameter.name).map_or(Ok(()), |value| parameter.check(Some(value))))
     }
 
+    /// The refusal that has kept a run with these values from starting, if its error is about one.
+    pub fn refusal_in(self, error: &str, used: &Values) -> Option<Refusal> {
+        self.check(used).err().filter(|refusal| error.contains(&format!("the parameter `{}`", refusal.name)))
+    }
+
     /// Checks the rules themselves, and the defaults.
     pub(super) fn check_rules(self) -> Result<(), Misfit> {
         if !self.have_rules() {
@@ -89,23 +94,23 @@ impl<'a> Parameters<'a> {
 impl Parameter<'_> {
     /// Without a value, it checks the default.
     pub fn check(self, given: Option<&str>) -> Result<(), Refusal> {
-        let Some(rule) = self.rule else { return Ok(()) };
+        self.rule.map_or(Ok(()), |rule| self.check_by(rule, &rule.matcher(), given))
+    }
+
+    fn check_by(self, rule: &ParameterRule, allows: &dyn Fn(&str) -> bool, given: Option<&str>) -> Result<(), Refusal> {
         let found = match given.or(self.default) {
             None if !rule.is_required => return Ok(()),
             None => None,
-            Some("") if self.may_be_empty() && rule.allows("") => return Ok(()),
+            // An empty value is mostly a variable that its sender has not set. So only an empty default allows it.
+            Some("") if !rule.is_required && self.default == Some("") && allows("") => return Ok(()),
             Some("") => Some("an empty value".to_owned()),
             Some(value) if encoding::trim(value).is_empty() => Some("a blank value".to_owned()),
             Some(value) if rule.is_too_long(value) => Some(format!("a value of more than {} bytes", limits::PATTERN_VALUE_BYTES_MAX)),
-            Some(value) if rule.allows(value) => return Ok(()),
+            Some(value) if allows(value) => return Ok(()),
+            Some(value) if allows(encoding::trim(value)) => Some("a value with a blank at its start or end".to_owned()),
             Some(value) => Some(visible(&form::shown(&value.into())).into_owned()),
         };
         Err(Refusal { name: self.name.to_owned(), found, allowed: rule.allowed() })
-    }
-
-    /// An empty value is mostly a variable that its sender has not set. So only an empty default allows it.
-    pub fn may_be_empty(self) -> bool {
-        self.rule.is_none_or(|rule| !rule.is_required && self.default == Some(""))
     }
 
     /// Whether its rule says that the command can do without it.
@@ -125,9 +130,10 @@ impl Parameter<'_> {
             return Err(Misfit::value(path("pattern"), format!("an error ({error})"), "a regular expression, such as `[a-z0-9-]+`"));
         }
         let of_choices = ParameterRule { choices: Vec::new(), ..rule.clone() };
+        let allows = of_choices.matcher();
         for (index, choice) in rule.choices.iter().enumerate() {
             let field = format!("choices[{index}]");
-            Parameter { rule: Some(&of_choices), ..self }.check(Some(choice)).map_err(|refusal| misfit(&field, refusal))?;
+            self.check_by(&of_choices, &allows, Some(choice)).map_err(|refusal| misfit(&field, refusal))?;
             if rule.choices[..index].contains(choice) {
                 return Err(Misfit::value(path(&field), format!("`{choice}` twice"), "each choice once"));
             }

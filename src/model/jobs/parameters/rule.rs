@@ -38,17 +38,21 @@ pub struct ParameterRule {
 }
 
 impl ParameterRule {
-    pub(super) fn allows(&self, value: &str) -> bool {
-        let has_type = match self.kind {
-            ParameterType::Text => true,
-            // A shell would read `010` as 8.
-            ParameterType::Integer => value.parse::<i64>().is_ok_and(|number| number.to_string() == value),
-            ParameterType::Boolean => value.parse::<bool>().is_ok(),
-            ParameterType::Date => form::is_date(value),
-        };
-        has_type
-            && (self.choices.is_empty() || self.choices.iter().any(|choice| choice == value))
-            && self.pattern.as_deref().is_none_or(|pattern| whole_match(pattern).is_ok_and(|pattern| pattern.is_match(value)))
+    /// Compiles the pattern once, for any number of values.
+    pub(super) fn matcher(&self) -> impl Fn(&str) -> bool {
+        let pattern = self.pattern.as_deref().map(whole_match);
+        move |value| {
+            let has_type = match self.kind {
+                ParameterType::Text => true,
+                // A shell would read `010` as 8.
+                ParameterType::Integer => value.parse::<i64>().is_ok_and(|number| number.to_string() == value),
+                ParameterType::Boolean => value.parse::<bool>().is_ok(),
+                ParameterType::Date => form::is_date(value),
+            };
+            has_type
+                && (self.choices.is_empty() || self.choices.iter().any(|choice| choice == value))
+                && pattern.as_ref().is_none_or(|pattern| pattern.as_ref().is_ok_and(|pattern| pattern.is_match(value)))
+        }
     }
 
     pub(super) fn is_too_long(&self, value: &str) -> bool {
@@ -79,5 +83,6 @@ pub(super) fn whole_match(pattern: &str) -> Result<Regex, regex_lite::Error> {
     let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_BYTES_MAX).build();
     // By itself first, because `a)|(b` would get out of the group.
     compile(pattern)?;
-    compile(&format!(r"\A(?:{pattern})\z"))
+    // The line break ends a comment of the pattern, and is ignored otherwise.
+    compile(&format!("\\A(?:{pattern}(?x)\n)\\z"))
 }

@@ -39,6 +39,7 @@ fn a_rule_allows_only_its_values() {
         (json!({"choices": ["eu", "1.10"]}), &["eu", "1.10"], &["EU", "eu ", "1.1"]),
         (json!({"pattern": "a|ab"}), &["a", "ab"], &["abc", "cab", "a\n"]),
         (json!({"pattern": "(?m)^\\d+$"}), &["12"], &["1\nx", "١٢"]),
+        (json!({"pattern": "(?x) a+ # letters"}), &["aa"], &["ab", "a\n"]),
         (json!({"pattern": "(a*)*"}), &[&long[1..]], &["", &long]),
         (json!({"pattern": "[A-Za-z0-9._-]{1,255}"}), &["a.b"], &["a/b"]),
     ] {

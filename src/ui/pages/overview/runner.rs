@@ -9,7 +9,17 @@ use crate::widgets::{icon, name, plural};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{Job, Run};
 
-pub fn own_jobs(jobs: &[Job], has_more: bool, newest: &[Run], families: &[Family], clock: &Clock) -> Markup {
+pub struct OwnJobs<'a> {
+    pub jobs: &'a [Job],
+    pub has_more: bool,
+    pub newest: &'a [Run],
+    pub families: &'a [Family],
+    /// The database is down.
+    pub is_from_ledger: bool,
+}
+
+pub fn own_jobs(page: &OwnJobs, clock: &Clock) -> Markup {
+    let OwnJobs { jobs, has_more, newest, families, is_from_ledger } = *page;
     html! {
         main #main.own-jobs {
             h1 { (plural(jobs.len(), "Your job", "Your jobs")) }
@@ -23,6 +33,9 @@ pub fn own_jobs(jobs: &[Job], has_more: bool, newest: &[Run], families: &[Family
             }
             @if has_more { p { a href="/ui/jobs" { "All your jobs" } } }
             section data-live="runs" aria-label="Newest runs" {
+                @if is_from_ledger {
+                    div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so earlier runs are missing here. Don’t start them again." } }
+                }
                 @if !newest.is_empty() { h2 { "Newest runs" } (runs::with_retries(newest, &[], families, clock, jobs.len() > 1)) }
             }
         }

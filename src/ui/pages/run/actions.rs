@@ -109,8 +109,10 @@ fn again(run: &Run, job: &Job) -> Markup {
     html! {
         @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
         (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
+        // A runner can't cancel a run that a slip of the finger has started.
+        a.button data-needs="runner" data-unless="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Start a new run…" }
         @if !job.spec.parameters.is_empty() {
-            a.button data-needs="runner" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
+            a.button data-needs="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
         }
     }
 }
