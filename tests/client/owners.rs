@@ -151,6 +151,8 @@ fn the_target_of_an_owner_reaches_no_private_address_and_no_secret_outside_of_it
     }
     assert!(listener.accept().is_err());
     has(&owner.get("/ui/targets").text, &["is not a public address"]);
+    let typed = json!({"kind": "webhook", "url": inbox.url()});
+    assert_eq!([&owner, &admin].map(|caller| test(caller, "own", typed.clone()).status), [409, 204]);
 }
 
 #[test]
@@ -181,4 +183,19 @@ fn an_owner_reads_the_audit_of_its_folder_and_of_no_other() {
     let page = owners[0].get("/ui/audit").text;
     assert!(page.contains("a/x") && !page.contains("another/"), "{page}");
     has(&owners[0].shell.fails(1, &words("audit verify")), &["Only an admin"]);
+}
+
+#[test]
+fn only_a_backup_with_the_token_of_an_owner_has_a_table_that_older_programs_refuse() {
+    let teams = Teams::start();
+    let owner = teams.caller(&[("owner", "a")]);
+    let is_marked = |name: &str| {
+        let file = teams.place.path(name);
+        teams.admin().shell.fails(0, &["backup", file.to_str().unwrap()]);
+        teams.admin().shell.fails(0, &["restore", "--dry-run", file.to_str().unwrap()]);
+        String::from_utf8_lossy(&std::fs::read(file).unwrap()).contains("limits_of_teams")
+    };
+    assert!(!is_marked("first"));
+    give(&owner, "n", "editor", "a").expect(201);
+    assert!(is_marked("second"));
 }

@@ -11,6 +11,8 @@ use super::frames::{BackupError, Chain, Frames, MAGIC};
 
 /// Raise it if an older version would misread the file. New tables and columns don't need that.
 const FORMAT: u64 = 1;
+/// A table without rows. Release 3 saves a file that has it, but refuses to restore it. A higher format would stop its client, too.
+const LIMITS_OF_TEAMS: Part = Part::Rows { table: "limits_of_teams", columns: Vec::new(), rows: Vec::new() };
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
@@ -57,6 +59,11 @@ impl Writer {
         self.part(&Part::Rows { table: table.name, columns: table.columns().collect(), rows })
     }
 
+    /// Marks a file with policies, or with tokens or targets of owners. Release 3 would restore them without their limits.
+    pub fn limits_of_teams(&mut self) -> Vec<u8> {
+        self.part(&LIMITS_OF_TEAMS)
+    }
+
     pub fn end(mut self, failure: Option<&str>) -> Vec<u8> {
         self.part(&failure.map_or(Part::End, Part::Failed))
     }
@@ -89,7 +96,10 @@ impl<R: Read> Reader<R> {
     /// The next rows, with the columns of this version. None if the file has ended, and is whole. After `Newer`, the caller can go on.
     #[allow(clippy::should_implement_trait, reason = "it can fail")]
     pub fn next(&mut self) -> Result<Option<Batch>, BackupError> {
-        let content = self.frames.next()?;
+        let mut content = self.frames.next()?;
+        if postcard::to_stdvec(&LIMITS_OF_TEAMS).is_ok_and(|mark| mark == content) {
+            content = self.frames.next()?;
+        }
         match postcard::take_from_bytes(&content) {
             Ok((Part::Rows { table, columns, rows }, [])) => self.batch(table, &columns, rows).map(Some),
             Ok((Part::End, [])) => self.frames.end().map(|()| None),

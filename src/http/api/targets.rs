@@ -74,7 +74,9 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
     context.engine.catch_up().await;
     context.engine.need_target(name, None).await?;
     let old = context.engine.notifications().targets.into_iter().find(|(known, ..)| known == name).map(|(_, target, _)| target);
-    let mut target = target.with_secrets_of(old.as_ref());
+    // An admin who types an address has chosen it, even if it is the same.
+    let shown = old.clone().filter(|_| context.caller.may_do_all()).map(Target::without_secrets);
+    let mut target = target.with_owner_of(shown.as_ref()).with_secrets_of(old.as_ref());
     let mut made = None;
     if target.kind == TargetKind::Webhook && target.key.is_none() {
         let known = old.as_ref().filter(|old| old.kind == TargetKind::Webhook).and_then(|old| old.key.clone());
@@ -91,7 +93,7 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
         let refusal = Misfit::value("folders", format!("`{folder}`"), "paths of folders, such as `billing` or `billing/invoices`");
         *folder = folder_path(folder, "folders").map_err(|_| refusal)?.into();
     }
-    let target = context.engine.with_owner(target, old.as_ref())?;
+    let target = if context.caller.may_do_all() { target } else { context.engine.with_owner(target, old.as_ref())? };
     target.check_owner()?;
     let change = NotificationsChange::Target { name: name.to_owned(), target: Some(target) };
     context.engine.change_notifications(change, context.caller.requester(None)).await?;

@@ -23,7 +23,9 @@ impl Allowed {
         let subject = if is_literal { format!("{host} is") } else { format!("{host} is {ip},") };
         match (self, reach(ip)) {
             (Allowed::Any, _) | (_, Reach::Public) | (Allowed::PublicAndPrivate, Reach::Private) => None,
-            (Allowed::OnlyPublic, _) => Some(format!("{host} is not a public address. Only the target of an admin may use a private one")),
+            (Allowed::OnlyPublic, _) => {
+                Some(format!("{host} is not a public address. An admin can take the target over by setting its `url`"))
+            }
             (_, Reach::Private) => Some(format!("{subject} a private address. To allow it, start the controllers with --private-targets")),
             (_, Reach::Never) => Some(format!("{subject} an address that is not allowed")),
         }

@@ -63,6 +63,13 @@ async fn send(context: &Context, head: &Head, sender: &mpsc::Sender<io::Result<B
     };
     let (mut writer, first) = Writer::begin(head);
     put(first).await?;
+    let engine = &context.engine;
+    if !engine.policies(None).is_empty()
+        || engine.tokens().iter().any(|(_, token)| token.is_from_owner())
+        || engine.notifications().targets.iter().any(|(_, target, _)| target.owner.is_some())
+    {
+        put(writer.limits_of_teams()).await?;
+    }
     let (dump, mut batches) = Dump::new(head.has_output);
     let reading = async { Ok(context.engine.dump(dump).await.map_err(|error| error.to_string())) };
     let writing = async {

@@ -40,11 +40,8 @@ impl EngineGuard {
         self.caller.may_do_all() || target.owner.as_deref().is_some_and(|folder| self.caller.rights.over_folder(folder).has(Permit::Manage))
     }
 
-    /// The target with the `owner` that it gets from this caller. For a new one, that is the caller's outermost folder around its folders.
+    /// The target with the `owner` that it gets from an owner. For a new one, that is the caller's outermost folder around its folders.
     pub fn with_owner(&self, target: Target, old: Option<&Target>) -> Outcome<Target> {
-        if self.caller.may_do_all() {
-            return Ok(target.with_owner_of(old));
-        }
         let common = common_folder(&Vec::from_iter(target.folders.iter().map(Box::as_ref)));
         let around = common.into_iter().chain(common.into_iter().flat_map(folders_of));
         let own = Vec::from_iter(around.filter(|folder| self.caller.rights.over_folder(folder).has(Permit::Manage)));
@@ -61,7 +58,9 @@ impl EngineGuard {
         }
         let stored = self.current_notifications().await?.targets;
         if stored.iter().any(|(known, old, _)| known == name && !self.manages(old)) {
-            return Err(EngineError::Forbidden(format!("the target `{name}` belongs to an admin or to another folder. Use another name")));
+            return Err(EngineError::Forbidden(format!(
+                "the target `{name}` belongs to an admin or to another folder. Ask an admin, or use another name"
+            )));
         }
         let is_own = new.is_none_or(|new| self.manages(new) && new.check_owner().is_ok());
         self.need(if is_own { self.caller.rights.over_any() } else { Permits::default() }, Permit::Manage, "the folder of this target")
