@@ -22,7 +22,8 @@
 //! - `occurrences`: the health of jobs, their alarms, and the work that others need.
 //! - `calendars`: working days, moves and skips. `backfills`: their cursors, and the last successes.
 //! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
-//! - `audit`: the records that wait for the database.
+//! - `audit`: the records that wait for the database. `secrets`: the sealed values that jobs name.
+//! - `teams`: the indexes for the policies of folders.
 //! - `maps`: a map, keys and orders that make it faster and smaller.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
@@ -39,8 +40,10 @@ mod maps;
 mod messages;
 mod occurrences;
 mod packed;
+mod secrets;
 mod snapshot;
 mod state;
+mod teams;
 mod ties;
 
 pub use backfills::OpenBackfill;
@@ -50,6 +53,7 @@ pub use command::{
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use groups::{End, Group, Member};
+pub use maps::Shares;
 pub use messages::{About, Message};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
@@ -60,6 +64,6 @@ pub use apply::hold::Restored;
 pub use apply::import::SettingsOrigin;
 pub use apply::occurrences::selection::Selection;
 pub use calendars::Calendars;
-pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction, SecretCommand};
 pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, deadline};
 pub use state::SettingsMap;

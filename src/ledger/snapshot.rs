@@ -211,6 +211,7 @@ impl Ledger {
         let mut ledger = Ledger::decode_parts(bytes)?;
         ledger.index_flows();
         ledger.index_calendars();
+        ledger.count_jobs();
         Ok(ledger)
     }
 

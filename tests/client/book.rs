@@ -29,8 +29,11 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("docs/security.md", &["revoke --person"]),
     // tests/compose/one_container.rs runs these.
     ("docs/operations.md", &["docker run", "--role worker …"]),
+    ("docs/secrets.md", &["--role worker …"]),
     // These need the files of a release. `scripts/release --check` runs them.
     ("docs/install.md", &["apt install", "tar -xzf"]),
+    // The test of a new team below runs these.
+    ("docs/teams.md", &[""]),
     // The test of flags below runs these.
     ("docs/security.md", &["--oidc-issuer"]),
     ("docs/monitoring.md", &["--traces-url"]),
@@ -91,6 +94,19 @@ fn the_shell_examples_of_each_page_work_in_their_order() {
 }
 
 #[test]
+fn the_guide_leads_to_a_team_whose_job_runs_on_its_own_worker() {
+    let place = Place::new();
+    let server = place.start_with(&["--rpc-listen", "127.0.0.1:0"], &[]);
+    fs::write(place.path("db-password.txt"), "correct horse\n").unwrap();
+    fs::write(place.path("slack-url.txt"), "https://hooks.slack.example/1").unwrap();
+    let in_background = "--invitation-file invitation > worker.log 2>&1 &\ntrap \"kill $!; wait\" EXIT";
+    let script = blocks("docs/teams.md", "sh").concat().replace("--invitation-file invitation", in_background);
+    let out = bash(place.as_ref(), &format!("export CHRONO_FLOW_SERVER=http://{}\n{script}", server.address()));
+    assert!(out.contains("invoice 4711, password ***"), "{out}");
+    assert_eq!(Vec::from_iter(server.api().runs().into_iter().map(|run| run.worker)), ["billing-1"]);
+}
+
+#[test]
 fn a_server_starts_with_the_flags_for_traces_and_single_sign_on() {
     let place = Place::new();
     fs::write(place.path("oidc-secret"), "secret").unwrap();
@@ -108,7 +124,7 @@ fn the_server_accepts_the_jobs_and_rules_in_the_documents() {
     let server = place.start();
     let shell = Shell::new(&server);
     let jobs = blocks("docs/api.md", "json").into_iter().filter(|block| block.starts_with("{\"name\""));
-    for document in jobs.chain(blocks("docs/cli.md", "yaml")) {
+    for document in jobs.chain(blocks("docs/cli.md", "yaml")).chain(blocks("docs/policies.md", "yaml")) {
         let left = shell.run_with_input(&["apply", "-f", "-"], &document);
         assert_eq!(left.code, 0, "{document}\n{}", left.err);
     }

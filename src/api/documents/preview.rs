@@ -84,7 +84,8 @@ impl Preview {
         let recognised = release_2::recognise(&mut documents.read, there);
         let mut plan = Changes::new(&documents.read, there, &[], world);
         plan.heed_marks(world.now, |id, _| marks_of(id));
-        let warnings = review::warnings::all(&documents, &plan, there, recognised, world.now);
+        let mut warnings = review::warnings::all(&documents, &plan, there, recognised, world.now);
+        warnings.extend(review::warnings::under_policies(&plan.steps, &rehearsal.policies));
         ties::arrange(&mut plan, there, true);
         let mut errors: Vec<_> = documents.broken.into_iter().chain(plan.wrong).map(|(place, why)| (place.to_string(), why)).collect();
         let mut warnings: Vec<_> = warnings.iter().map(|(place, warning)| (place.to_string(), warning.to_string())).collect();
@@ -97,7 +98,7 @@ impl Preview {
             warnings.extend(import.lost);
             import.notes.into_iter().for_each(|[name, _, note]| notes.entry(name).or_default().push(cut(&note, MESSAGE_CHARS_MAX)));
         }
-        let (mut obstacles, mut are_accepted) = (Obstacles::new(plan.unpaused), Vec::new());
+        let (mut obstacles, mut are_accepted) = (Obstacles::new(plan.unguarded), Vec::new());
         for step in turns::of(&mut plan.steps).flatten() {
             let checked = obstacles.check(step).and_then(|()| rehearsal.take(step));
             are_accepted.push(checked.is_ok());

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::names::lies_in_any_form;
-use super::plan::{Step, begins_pause};
+use super::plan::{Step, safeguard};
 
 /// Splits the steps into turns. Each turn begins when the previous one has ended. New jobs have their own turn, and must be created in its
 /// order. The steps of other turns may run in parallel.
@@ -15,28 +15,28 @@ pub fn of(steps: &mut [Step]) -> impl Iterator<Item = &[Step]> {
 
 /// The failures so far that keep later steps from being taken.
 pub struct Obstacles {
-    /// The folders that should be paused, but are not.
-    unpaused: Vec<String>,
+    /// The folders that lack their pause or their policy.
+    unguarded: Vec<(String, &'static str)>,
     /// The jobs whose first of two steps has failed. The second expects the next revision, which may be somebody else's.
     halfway: HashSet<String>,
 }
 
 impl Obstacles {
-    pub fn new(unpaused: Vec<String>) -> Obstacles {
-        Obstacles { unpaused, halfway: HashSet::new() }
+    pub fn new(unguarded: Vec<(String, &'static str)>) -> Obstacles {
+        Obstacles { unguarded, halfway: HashSet::new() }
     }
 
     pub fn check(&self, step: &Step) -> Result<(), String> {
-        match self.unpaused.iter().find(|folder| lies_in_any_form(&step.name, folder)) {
+        match self.unguarded.iter().find(|(folder, _)| lies_in_any_form(&step.name, folder)) {
             _ if !step.kind.is_job() => Ok(()),
-            Some(folder) => Err(format!("not applied, because the folder `{folder}` could not be paused")),
+            Some((folder, lack)) => Err(format!("not applied, because the folder `{folder}` could not {lack}")),
             None if self.halfway.contains(&step.name) => Err("not applied, because its first change has failed".to_owned()),
             None => Ok(()),
         }
     }
 
     pub fn note_failure(&mut self, step: &Step) {
-        self.unpaused.extend(begins_pause(&step.fields, &step.there).then(|| step.name.clone()));
+        self.unguarded.extend(safeguard(&step.fields, &step.there).map(|lack| (step.name.clone(), lack)));
         self.halfway.extend(step.note.map(|_| step.name.clone()));
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
-//! - `policies`: those in and under the policy of a folder.
 //! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
 //! - `parameters`: one that may be missing in a path.
 //!
@@ -12,7 +11,6 @@ mod action;
 mod deadline;
 mod parameters;
 mod passwords;
-pub mod policies;
 mod script;
 pub mod secrets;
 pub mod settings;

@@ -2,6 +2,7 @@
 //!
 //! - `calendars`, `cluster`, `flows`, `rights`, `runs` and `service` have some of them, and `job_flags` the fields of a job.
 //! - `values`: the parsers of their values.
+//! `secrets` has the arguments of `secret`.
 
 mod calendars;
 mod cluster;
@@ -9,6 +10,7 @@ mod flows;
 mod job_flags;
 mod rights;
 mod runs;
+mod secrets;
 mod service;
 pub mod values;
 
@@ -22,6 +24,7 @@ pub use flows::{FlowCommand, LockCommand};
 pub use job_flags::JobFields;
 pub use rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use runs::{JobHistory, RunGrep, RunList};
+pub use secrets::SecretCommand;
 pub use service::ServiceCommand;
 
 use chrono_flow_model::Code;
@@ -285,6 +288,21 @@ pub enum FolderCommand {
     List {
         /// Only this folder and its subfolders.
         folder: Option<String>,
+    },
+    /// Show a folder, the policies that apply to it, and their use.
+    Show { folder: String },
+    /// Change the limits of a folder and its subfolders. Only for admins. Limits that you don't name stay.
+    Policy {
+        folder: String,
+        /// `workers.LABEL=VALUE`, `runs_max=20`, `jobs_max=500`, `priority_max=0` or `timers_max=1000`.
+        #[arg(value_name = "FIELD=VALUE")]
+        fields: Vec<String>,
+        /// Remove a limit, such as `runs_max`, `workers` or `workers.LABEL`. Can be repeated.
+        #[arg(long, value_name = "FIELD")]
+        unset: Vec<String>,
+        /// Remove the whole policy.
+        #[arg(long, conflicts_with_all = ["fields", "unset"])]
+        clear: bool,
     },
     /// Pause a folder. No job in it or its subfolders starts.
     Pause {

@@ -11,13 +11,14 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{
     Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
 };
-use chrono_flow_engine::query::{plan, search};
+use chrono_flow_engine::query::policies::{PolicyInfo, policy_in_words};
+use chrono_flow_engine::query::{plan, policies, search};
 use chrono_flow_ledger::{Lane, Ledger, Request};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::rights::folder_change;
-use chrono_flow_model::settings::FOLDER;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Rule, RunId, UnixMs};
+use chrono_flow_model::settings::{FOLDER, POLICY};
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Rule, RunId, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{JobFilter, JobPage};
 
@@ -159,6 +160,21 @@ impl JobsApi for EngineHandle {
         let value = (folder != Folder::default()).then_some(&folder);
         let put = self.inner.put(FOLDER, &path, value, &requester)?;
         let audit = self.inner.audited(&requester, folder_change::ACTION, folder_change::object(&path, folder.pause.as_ref()));
+        self.inner.keep([put].into_iter().chain(audit).collect()).await
+    }
+
+    fn policies(&self, job: Option<&str>) -> Vec<PolicyInfo> {
+        if self.inner.shared.current().policies().next().is_none() {
+            return Vec::new();
+        }
+        policies::policies(&self.inner.shared.ledger(), job, || self.workers())
+    }
+
+    async fn set_policy(&self, path: String, policy: Policy, requester: Requester) -> Result<(), EngineError> {
+        let value = (policy != Policy::default()).then_some(&policy);
+        let put = self.inner.put(POLICY, &path, value, &requester)?;
+        let object = folder_change::object_of_policy(&path, value.map(policy_in_words));
+        let audit = self.inner.audited(&requester, POLICY.writer.action(value.is_some()), object);
         self.inner.keep([put].into_iter().chain(audit).collect()).await
     }
 

@@ -6,9 +6,10 @@ use crate::query::plan::Plan;
 use crate::query::search::{Coming, JobList};
 use crate::query::sorted::{SortedJobs, Sorting};
 use crate::query::spellings::Spellings;
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_model::limits::PAGE_ROWS_MAX;
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Rule, UnixMs};
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Revision, Rule, UnixMs};
 use chrono_flow_store::JobFilter;
 
 use super::error::EngineError;
@@ -72,6 +73,14 @@ pub trait JobsApi: Send + Sync + 'static {
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError>;
     /// Replaces the settings of a folder.
     async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError>;
+    /// The policies that cover a job with this name, or all, by path.
+    fn policies(&self, _job: Option<&str>) -> Vec<PolicyInfo> {
+        Vec::new()
+    }
+    /// Replaces the policy of a folder. One without limits removes it.
+    async fn set_policy(&self, _path: String, _: Policy, _: Requester) -> Result<(), EngineError> {
+        Err(EngineError::Conflict("this server has no policies".into()))
+    }
     /// The pause that applies to a job with this name.
     fn paused_by(&self, name: &str) -> Option<PausedBy>;
 }

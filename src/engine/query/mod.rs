@@ -8,6 +8,7 @@
 //! - `target_health`: the state of notification targets, and their troubles. `refusals`: the workers that controllers have refused.
 //! - `recorded`: the settings that go into the database. `flow`: a run of a flow, and the ancestors of a step.
 //! - `calendars`: the effects of their edits, and backfills.
+//! - `policies`: those of folders, with their use.
 
 pub mod calendars;
 pub mod due;
@@ -16,6 +17,7 @@ pub mod live_runs;
 pub mod namers;
 pub mod occurrences;
 pub mod plan;
+pub mod policies;
 pub mod recorded;
 pub mod refusals;
 pub mod search;

@@ -45,6 +45,7 @@ impl Ledger {
                 self.keep(&kind, &key, Some(value.into()));
             }
         }
+        self.count_jobs();
         Reply::Done
     }
 

@@ -61,4 +61,14 @@ pub enum Unfit {
     FinalStepOfStep(JobId),
     /// This final step has run, and the resume names no step to begin with.
     FinalStepRan(JobId),
+    /// The `jobs_max` of the folder whose path is this many first bytes of the job's name.
+    FolderFull {
+        folder_bytes: u32,
+        max: u32,
+    },
+    /// The same for `priority_max`.
+    PriorityTooHigh {
+        folder_bytes: u32,
+        max: i32,
+    },
 }

@@ -1,10 +1,12 @@
 //! Folders. The name of a job is a path, and a folder exists as soon as it has a job. The settings of a folder apply to everything in it.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::{Notify, Policy, UnixMs, limits};
+use crate::{Notify, UnixMs, limits};
 
 /// The settings of a folder.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +41,25 @@ pub struct Pause {
     pub reason: Option<Box<str>>,
     /// When the pause ends. null: when somebody resumes the folder.
     pub until: Option<UnixMs>,
+}
+
+/// The limits of a folder and its subfolders. Only admins set them. If several folders of a job have a policy, all of them apply.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Policy {
+    /// Jobs run only on workers with these labels. Only names and labels that an admin has granted count.
+    #[schemars(schema_with = "crate::jobs::spec::labels")]
+    pub workers: BTreeMap<String, String>,
+    /// How many runs may be at workers at once. null: no limit.
+    #[schemars(range(min = 1))]
+    pub runs_max: Option<u32>,
+    /// How many jobs the folder may have. null: no limit.
+    pub jobs_max: Option<u32>,
+    /// How many timers the folder may have. null: no limit.
+    pub timers_max: Option<u32>,
+    /// The highest `priority` of a job. null: no limit.
+    #[schemars(range(min = 0, max = limits::PRIORITY_MAX))]
+    pub priority_max: Option<i32>,
 }
 
 /// A folder as the server returns it.

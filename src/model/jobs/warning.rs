@@ -57,6 +57,7 @@ pub enum Code {
     GrantOnJob,
     SharedCheck,
     SharedUser,
+    FileWins,
     PolicyWithoutWorker,
     LabelNotGranted,
     LimitExceeded,

@@ -32,6 +32,11 @@ pub fn object(path: &str, pause: Option<&Pause>) -> String {
     format!("{path}{SEPARATOR}paused{until}{}", reason.unwrap_or_default())
 }
 
+/// The object of the record for a change that leaves the folder with a policy of these limits, or with none.
+pub fn object_of_policy(path: &str, limits: Option<String>) -> String {
+    format!("{path}{SEPARATOR}{}", limits.as_deref().unwrap_or("no policy"))
+}
+
 impl AuditRecord {
     /// The folder that was changed.
     pub fn folder(&self) -> Option<&str> {

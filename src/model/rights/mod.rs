@@ -2,11 +2,12 @@
 //!
 //! - `role`: the table of permits. `grant`: a role on a folder or a job. `access`: all rights of a caller.
 //! - `token`, `identity`, `invitation`: the ways to get them. `sponsor`: the end of an owner's tokens. `actor`: the names of callers.
-//! - `policy`: the limits of a folder.
+//! - `accounts`: the users of a worker.
 //! - `audit`: the record of each change. `audit_object` and `folder_change`: the formats of its object.
 //! - `owned_target`: the limits of an owner's target.
 
 pub mod access;
+pub mod accounts;
 pub mod actor;
 pub mod audit;
 pub mod audit_object;
@@ -15,7 +16,6 @@ pub mod grant;
 pub mod identity;
 pub mod invitation;
 mod owned_target;
-pub mod policy;
 pub mod role;
 pub mod sponsor;
 pub mod token;

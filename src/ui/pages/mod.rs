@@ -4,6 +4,7 @@
 //! - `calendars`: their list and their days. `coming`: the next runs of a job, with skips and moves. `backfills`: their progress.
 //! - `occurrences`: the results of due times. `repair`: the forms that repeat one, or mark it as done.
 //! - `files`: importing and exporting. `flow`: the pictures of flows and fan-outs.
+//! - `policy`: the limits of a folder. `secrets`: the stored ones.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
 pub mod access;
@@ -22,8 +23,10 @@ pub mod locks;
 pub mod occurrences;
 pub mod overview;
 pub mod plan;
+pub mod policy;
 pub mod repair;
 pub mod run;
 pub mod runs;
+pub mod secrets;
 pub mod targets;
 pub mod why;

@@ -40,4 +40,7 @@ pub fn folder(user: &mut User, api: &Api) {
     user.uses(form.refusing("notify.late_after_s", "soon", "Late after"), &says("named is told about"));
     assert_eq!(api.get("/folders/shop").expect(200)["notify"]["late_after_s"], 300);
     user.uses(Form::at("", "[name=clear]"), &says("names no targets"));
+    let policy = Form::at("/ui/policy?folder=spare", ".fields .primary").with("workers", "team=spare").with("runs_max", "20");
+    user.uses(policy.refusing("runs_max", "many", "runs_max"), &says("0 of 20"));
+    user.uses(Form::at("", "[name=clear]"), &says("No policy applies"));
 }

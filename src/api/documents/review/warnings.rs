@@ -11,7 +11,9 @@ use crate::documents::existing::{There, granted_folders, lies_in_any_form};
 use crate::documents::kinds::{CALENDAR, Kind};
 use crate::documents::names::names;
 use crate::documents::plan::{Accepted, Action, Changes, Step};
+use crate::policy_warnings;
 use crate::views::fields::{field, fields};
+use crate::views::jobs::folders::PolicyInfo;
 use crate::warnings::{self, Around, settings};
 use chrono_flow_model::input::tree::{Document, Documents, Place};
 use chrono_flow_model::runs::ending::capital;
@@ -49,6 +51,19 @@ pub fn all(documents: &Documents, plan: &Changes, there: &There, recognised: Vec
     // Few warnings are shown, and those about what this plan does to others' work must be among them.
     let urgent = [Code::PauseReplaced, Code::JobResumed, Code::PauseKept, Code::MayRunTwice, Code::LooksRenamed];
     all.sort_by_key(|(_, warning)| !urgent.iter().any(|code| warning.is(*code)));
+    all
+}
+
+/// The warnings about the changed jobs under these policies. Only the server can judge a policy that the plan changes.
+pub fn under_policies(steps: &[Step], policies: &[PolicyInfo]) -> Vec<(Place, Warning)> {
+    let changed = Vec::from_iter(steps.iter().filter(|step| step.policy().is_some()).map(|step| &step.name));
+    let policies = Vec::from_iter(policies.iter().filter(|it| !changed.contains(&&it.folder)).cloned());
+    let mut all = Vec::new();
+    for (place, job) in steps.iter().filter(|_| !policies.is_empty()).filter_map(|step| step.place.as_ref().zip(step.job())) {
+        // The server refuses a priority that the plan raises, so that needs no warning.
+        let found = policy_warnings::of_job(&job, None, &policies).into_iter().filter(|it| !it.is(Code::PriorityCapped));
+        all.extend(found.map(|it| (place.clone(), Warning { text: format!("job `{}`: {}", job.name, it.text), ..it })));
+    }
     all
 }
 

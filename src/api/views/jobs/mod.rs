@@ -1,8 +1,10 @@
 //! Jobs, and their next runs.
 //!
 //! - `batch`: several new jobs in one request. `shown_spec`: leaves the unused newer fields out of a job. `plan`: coming runs.
+//! - `folders`: their settings, and the use of their policies.
 
 pub mod batch;
+pub mod folders;
 pub mod plan;
 pub mod shown_spec;
 
@@ -14,10 +16,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use chrono_flow_model::schedule::{self, Agenda, ClockChange, Entry};
-use chrono_flow_model::{
-    FolderInfo, Job, JobId, JobSpec, Occurrence, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits,
-};
+use chrono_flow_model::{Job, JobId, JobSpec, Occurrence, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits};
 
+pub use self::folders::{FolderChanged, FolderListed};
 use self::shown_spec::ShownSpec;
 use super::calendars::{Exception, exceptions};
 use super::open::Open;
@@ -160,32 +161,6 @@ pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
 pub fn next_fires(job: &Job, agenda: Option<Agenda>, now: UnixMs, after: UnixMs, count: usize) -> Vec<UnixMs> {
     let Some(agenda) = agenda.filter(|_| job.spec.is_enabled && after < UnixMs::MAX) else { return Vec::new() };
     agenda.runs(now.max(job.effective_from), after.max(job.effective_from)).map(|due| due.at).take(count).collect()
-}
-
-/// A folder in a list.
-#[derive(Serialize, JsonSchema)]
-pub struct FolderListed {
-    #[serde(flatten)]
-    pub folder: FolderInfo,
-    /// The pause does not come from a file, so `apply` leaves it. Only with `?pause_origin=true`, and only if it is true.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub is_paused_by_hand: bool,
-}
-
-impl FolderListed {
-    pub fn new(folder: FolderInfo, has_origin: bool) -> FolderListed {
-        FolderListed { is_paused_by_hand: has_origin && folder.is_paused_by_hand, folder }
-    }
-}
-
-/// The response to a change of a folder.
-#[derive(Serialize, Deserialize, JsonSchema)]
-pub struct FolderChanged<Info = FolderInfo> {
-    #[serde(flatten)]
-    pub folder: Info,
-    /// The one-time jobs that lose their run by a new pause. Only if there are any.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
 }
 
 /// The response to the deletion of a job, if some of its runs may still start.

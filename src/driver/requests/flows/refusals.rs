@@ -1,6 +1,7 @@
 //! Puts the refusals of the ledger about edges, flows, locks, calendars and backfills into words.
 
 use chrono_flow_engine::api::FlowError;
+use chrono_flow_engine::query::policies::Refusal;
 use chrono_flow_ledger::{Ledger, Unfit};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Edge, JobId, Need, UnixMs, form, limits};
@@ -13,6 +14,8 @@ const COMPARED_MAX: usize = 10_000;
 pub struct Subject {
     /// The job to delete.
     pub job: JobId,
+    /// The name of the job to write.
+    pub name: String,
     pub after: Vec<Edge>,
     pub needs: Vec<Need>,
     pub locks: Vec<Box<str>>,
@@ -35,7 +38,13 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
     let lock = |place: u32| subject.locks.get(place as usize).map_or("", |name| &**name);
     let calendar = subject.calendar.as_deref().unwrap_or_default();
     let too_many = |max: usize, what: &str, advice| FlowError::new("limit_reached", format!("there are already {max} {what}"), advice);
+    let folder = |bytes: u32| subject.name.get(..bytes as usize).unwrap_or_default();
+    let by_policy = |code, refusal: Refusal| FlowError::new(code, refusal.cause, refusal.advice);
     match unfit {
+        Unfit::FolderFull { folder_bytes, max } => by_policy("folder_full", Refusal::folder_full(folder(folder_bytes), max)),
+        Unfit::PriorityTooHigh { folder_bytes, max } => {
+            by_policy("priority_too_high", Refusal::priority_too_high(folder(folder_bytes), max)).at("priority")
+        }
         Unfit::NoSuchCalendar => {
             let cause = format!("`calendar`: there is no calendar `{calendar}`");
             let error = FlowError::new("no_such_calendar", cause, "Create it first: chrono-flow calendar set NAME").at("calendar");
@@ -49,9 +58,13 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
             (at, true) => FlowError::new("too_late", format!("it is too late: the run of {at} is skipped"), "A backfill can still run it"),
             (at, false) => FlowError::new("too_late", format!("it is too late to skip the run of {at}"), "If it has not ended, cancel it"),
         },
-        Unfit::TooManyCalendars => too_many(limits::CALENDARS_MAX, "calendars", "Delete some"),
+        Unfit::TooManyCalendars => too_many(limits::CALENDARS_MAX, "calendars, and this folder has no reserve left", "Delete some"),
         Unfit::TooManySkips => too_many(limits::SKIPS_MAX, "skips of this job, recent ones included", "Use a window of a calendar"),
-        Unfit::TooManyBackfills => too_many(limits::OPEN_BACKFILLS_MAX, "open backfills", "Wait for the end of one, or cancel it"),
+        Unfit::TooManyBackfills => too_many(
+            limits::OPEN_BACKFILLS_MAX,
+            "open backfills, and this folder has no reserve left",
+            "Wait for the end of one, or cancel it",
+        ),
         Unfit::BackfillOverlaps(other) => {
             FlowError::new("backfill_overlaps", format!("the backfill {other} has some of this time"), "Wait for its end, or cancel it")
         }
@@ -93,7 +106,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::NotKept => {
             let (days, size) = (limits::FLOW_KEPT_MS / 86_400_000, limits::KEPT_FLOWS_BYTES_MAX >> 20);
             let cause =
-                format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB for all, and not in backups");
+                format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB and a reserve, and not in backups");
             FlowError::new("not_resumable", cause, "To run the same time again: chrono-flow run repeat RUN")
         }
         Unfit::StillOpen => FlowError::new("flow_open", "the flow is still running", "Wait for its end, or cancel it"),

@@ -70,7 +70,7 @@ impl EngineHandle {
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
             Reply::Stale { current } => return Err(EngineError::Stale { current }),
             Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
-            Reply::Unfit(unfit) => return Err(refusal(&self.inner.shared.current(), unfit, &subject).into()),
+            Reply::Unfit(unfit) => return Err(refusal(&self.inner.shared.current(), unfit, &Subject { name, ..subject }).into()),
             Reply::Full => {
                 return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
             }

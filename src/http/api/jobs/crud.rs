@@ -113,7 +113,8 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
     let expected = expected(tags.as_ref(), &object, &current);
-    change(&context, requester, JobChange::Replace { id, expected, spec }).await
+    let changed = context.engine.change(JobChange::Replace { id, expected, spec }, requester).await?;
+    answer_changed(&context, changed, Some(&current.spec.name)).await
 }
 
 /// `PATCH /jobs/{id}`
@@ -121,6 +122,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     let patch = request.patch().await?;
     let (turn, mut tried) = (context.patches.take(id).await, 0);
+    let old_name = context.engine.job_names(&[id]).pop();
     for attempt in 1..=PATCH_NAMES_MAX {
         let mut requester = context.caller.requester(request.key()?);
         // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
@@ -160,7 +162,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             Err(EngineError::Stale { .. }) => {}
             outcome => {
                 drop(turn);
-                return answer_changed(&context, outcome?).await;
+                return answer_changed(&context, outcome?, old_name.as_deref()).await;
             }
         }
     }
@@ -184,7 +186,7 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
         let created = context.engine.change(JobChange::Create(spec), requester).await;
         return match created {
             Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
-            outcome => answer_changed(&context, outcome?).await,
+            outcome => answer_changed(&context, outcome?, None).await,
         };
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
@@ -229,10 +231,10 @@ fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> 
 }
 
 async fn change(context: &Context, requester: Requester, change: JobChange) -> Answer {
-    answer_changed(context, context.engine.change(change, requester).await?).await
+    answer_changed(context, context.engine.change(change, requester).await?, None).await
 }
 
-async fn answer_changed(context: &Context, changed: Changed) -> Answer {
+async fn answer_changed(context: &Context, changed: Changed, old_name: Option<&str>) -> Answer {
     // The job may have been deleted in the meantime.
     let job = changed.job.ok_or_else(Problem::no_such_job)?;
     // A new job has no runs, so the database is not asked.
@@ -241,7 +243,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
-    warnings.extend(lookup::warnings::of_job(context, &job));
+    warnings.extend(lookup::warnings::of_job(context, &job, old_name));
     warnings.extend(context.engine.hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")

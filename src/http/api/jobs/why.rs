@@ -73,7 +73,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         _ => {}
     }
     // The record can't show that a success hides a failure, or that a step will never run.
-    let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));
+    let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job, None));
     explanation.advice.extend(warnings.map(|warning| format!("Warning about the present job: {warning}")));
     Ok(Some(explanation))
 }
@@ -146,6 +146,8 @@ async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
         let runs = facts.flow.iter().flat_map(|flow| &flow.steps).filter_map(|step| step.run.as_ref());
         let missing = runs.filter(|run| run.job_id == id).find(|run| facts.runs.iter().all(|known| known.id != run.id)).cloned();
         facts.runs.extend(missing);
+        let mut parts = facts.flow.iter().flat_map(|flow| &flow.steps).filter(|step| step.job_id == Some(id)).flat_map(|step| &step.parts);
+        facts.queued_part = parts.find(|part| part.state == Some(RunState::Queued)).and_then(|part| context.engine.live_run(part.run_id?));
         return;
     }
     let is_blocked = |run: &Run| run.state == RunState::Queued || matches!(run.reason, Some(Reason::Overlap | Reason::QueueFull));
@@ -160,8 +162,10 @@ async fn read(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Facts>,
     let records = lookup::revisions(context, id, REVISIONS_MAX).await?;
     let Some(newest) = records.first() else { return Ok(None) };
     let paused_by = newest.read_spec().and_then(|spec| context.engine.paused_by(&spec.name));
+    let policies = newest.read_spec().map(|spec| context.engine.policies(Some(&spec.name))).unwrap_or_default();
     let records = back_to(context, records, at).await?;
     let mut facts = Facts::new(records, at, context.now_to_show(), paused_by);
+    facts.policies = policies.into_iter().map(|it| it.policy).collect();
     facts.hold = context.engine.hold();
     read_days(context, at, &mut facts);
     let exact = RunFilter { job: Some(id), since: Some(facts.at), until: Some(facts.last_meant() + 1), states: Vec::new() };

@@ -1,9 +1,10 @@
 //! The warnings about jobs and grants, by the objects that the caller sees.
 
 use crate::context::Context;
+use chrono_flow_api::policy_warnings;
 use chrono_flow_api::warnings::{self, Around, settings};
 use chrono_flow_model::schedule::Agenda;
-use chrono_flow_model::{Grant, Job, Warning};
+use chrono_flow_model::{Grant, Job, JobSpec, Warning};
 use chrono_flow_store::JobFilter;
 
 struct Seen<'a>(&'a Context);
@@ -16,10 +17,21 @@ impl Around for Seen<'_> {
     fn agenda(&self, job: &Job) -> Option<Agenda> {
         self.0.engine.agenda(job, None)
     }
+
+    fn secrets_instead_of(&self, job: &JobSpec, name: &str) -> Option<Vec<String>> {
+        self.0.engine.secrets_instead_of(job, name)
+    }
 }
 
-pub fn of_job(context: &Context, job: &Job) -> Vec<Warning> {
-    warnings::of_job(job, &Seen(context), context.now_to_show())
+/// `old_name` is the name of the job before a change.
+pub fn of_job(context: &Context, job: &Job, old_name: Option<&str>) -> Vec<Warning> {
+    let mut around = context.engine.policies(Some(&policy_warnings::without_blank_parts(&job.spec.name)));
+    around.extend(old_name.filter(|old| **old != *job.spec.name).into_iter().flat_map(|old| context.engine.policies(Some(old))));
+    [warnings::of_job(job, &Seen(context), context.now_to_show()), policy_warnings::of_job(&job.spec, old_name, &around)].concat()
+}
+
+pub fn of_secrets(context: &Context, job: &JobSpec) -> Vec<Warning> {
+    warnings::secrets::unknown(job, &Seen(context))
 }
 
 pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {

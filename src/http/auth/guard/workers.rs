@@ -1,15 +1,24 @@
 //! Only admins manage workers and see their invitations.
 
 use chrono_flow_engine::api::Requester;
+use chrono_flow_model::rights::invitation;
 use chrono_flow_model::settings::{DRAINED, INVITATION, WORKER_LABELS};
 use chrono_flow_model::worker::LabelChange;
-use chrono_flow_model::{Invitation, WorkerId, WorkerInfo};
+use chrono_flow_model::{Invitation, JobSpec, WorkerId, WorkerInfo, WorkerState};
 
 use super::checks::{EngineGuard, Outcome};
 
 impl EngineGuard {
     pub fn workers(&self) -> Vec<WorkerInfo> {
         self.engine.read(|engine| engine.workers())
+    }
+
+    /// The number of workers that can take a run of this job now. Policies count even if the caller may not see them.
+    pub fn ready_workers(&self, job: &JobSpec) -> usize {
+        let (workers, policies) = self.engine.read(|engine| (engine.workers(), engine.policies(Some(&job.name))));
+        let is_allowed =
+            |worker: &WorkerInfo| invitation::allow(&worker.folders, &job.name) && policies.iter().all(|it| it.allows(&worker.id));
+        workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(job) && is_allowed(worker)).count()
     }
 
     pub async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {

@@ -72,10 +72,10 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
         LOCK => context.engine.set_lock(name.to_owned(), Some(json::read(fields, &now)?), context.caller.requester(None)).await?,
         CALENDAR => drop(set_calendar(context, step, false).await?),
         "folder" => {
-            let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?);
+            let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?.folder);
             let old = folders::set_on(context, &path).await?;
             let old = if step.patch_beside_pause().is_some() { old } else { old.with_pause(folder.pause, false) };
-            context.engine.set_folder(path, Folder { notify: folder.notify, ..old }, context.caller.requester(None)).await?;
+            folders::save(context, &path, Folder { notify: folder.notify, ..old }, step.policy(), context.caller.requester(None)).await?;
         }
         _ => return change_job(context, step).await.map(job_done),
     }

@@ -85,12 +85,15 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
         hide_known_secrets(&mut read.documents.read, &there, |question| targets::same_secrets(&context, question).unwrap_or_default());
         let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
         rehearsal.rights = Some(context.caller.rights.clone());
+        rehearsal.policies = context.engine.policies(None);
         rehearsal.targets = Some(context.engine.notifications().targets);
         let world = World { now, time_zone: context.settings.time_zone.to_string(), sees_secrets: existing::sees_secrets(&context) };
         Preview::new(read, &there, &world, rehearsal, |id| Some(context.engine.agenda(&context.engine.job(id)?, None)?.marks().clone()))
     })
     .await?;
     for (step, row) in preview.steps.iter().zip(&mut preview.rows) {
+        let job = ["env", "http"].iter().any(|field| step.fields.contains_key(*field)).then(|| step.job()).flatten();
+        row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_secrets(context, job)).map(|warning| warning.to_string()));
         if step.kind.key == CALENDAR && step.action == Action::Change {
             let found = apply::set_calendar(context, step, true).await?;
             row.notes = effects(&found.skipped, &found.kept, &found.renumbered, found.has_more);

@@ -13,7 +13,7 @@ use crate::message::query::not_allowed;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
-use chrono_flow_model::{Event, Job, JobSpec, WorkerState};
+use chrono_flow_model::{Event, Job, JobSpec};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{Period, Ties, View, as_yaml, is_root};
 use chrono_flow_ui::pages::occurrences::ROWS_MAX;
@@ -74,11 +74,9 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
     };
     let is_empty = tab == Tab::Runs && grid.as_ref().map_or(runs.is_empty(), |page| page.grid.columns.is_empty());
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
-    let workers = context.engine.workers();
     let mut backfills = context.engine.backfills(Some(job.id));
     backfills.retain(|backfill| backfill.ended_at.is_none_or(|at| visit.now().since(at) < ENDED_BACKFILL_MS));
     let shown = if has_grid { ties.flow.steps.iter().filter_map(|step| step.job_id).collect() } else { vec![job.id] };
-    let policies = context.engine.policies(Some(&job.spec.name));
     let page = JobPage {
         deadlines: shown.into_iter().filter_map(|job| context.engine.deadline(job)).collect(),
         job,
@@ -93,12 +91,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         occurrence,
         occurrences: &newest.occurrences,
         last,
-        workers: workers
-            .iter()
-            .filter(|worker| {
-                worker.state == WorkerState::Ready && worker.matches(&job.spec) && policies.iter().all(|it| it.allows(&worker.id))
-            })
-            .count(),
+        workers: context.engine.ready_workers(&job.spec),
         rule: context.engine.notification_rule(job.id),
         history,
         ties,

@@ -16,6 +16,7 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_api::views::jobs::{after_pause, in_words, next_fires};
 use chrono_flow_engine::api::{SortedJobs, Sorting};
+use chrono_flow_engine::query::policies::job_in;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::jobs::order::{Place, SortBy};
 use chrono_flow_model::{DeadlineState, Job, JobId, RunState, Scope};
@@ -90,6 +91,7 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
             order: asked.order,
             is_first: asked.after.is_none(),
             folder: &folder,
+            policies: context.engine.policies(Some(&job_in(&folder))),
             name: &name,
             label: &label,
             last: &last,

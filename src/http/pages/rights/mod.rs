@@ -1,8 +1,11 @@
 //! The pages about rights.
 //!
-//! - `sign_in`: begins and ends sessions. `tokens`, `access`: give rights. `audit`: who changed what.
+//! - `sign_in`: begins and ends sessions. `tokens`, `access`: give rights. `audit`: who changed what. `secrets`: the stored ones.
+//! - `policy`: the limits of a folder.
 
 pub mod access;
 pub mod audit;
+pub mod policy;
+pub mod secrets;
 pub mod sign_in;
 pub mod tokens;

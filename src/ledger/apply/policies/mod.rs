@@ -52,9 +52,15 @@ impl Ledger {
     /// Whether a run has an assignment that the policies would no longer allow.
     #[doc(hidden)]
     pub fn is_against_policy(&self, run: &OpenRun) -> bool {
-        let (Some(assigned), Some(worker)) = (&run.assigned, self.worker_of(run)) else { return false };
         let is_crowded = self.run_limits(run.job).any(|(folder, max)| self.runs_in(folder) > max);
-        is_crowded || !self.allows_worker(assigned.job.head().name, worker)
+        run.assigned.is_some() && is_crowded || self.is_at_forbidden_worker(run)
+    }
+
+    /// By the name of the revision that the worker has, and by the current one.
+    #[doc(hidden)]
+    pub fn is_at_forbidden_worker(&self, run: &OpenRun) -> bool {
+        let mut revisions = [run.job(self), self.jobs.get(&run.job)].into_iter().flatten();
+        self.worker_of(run).is_some_and(|worker| revisions.any(|job| !self.allows_worker(job.head().name, worker)))
     }
 
     /// Updates the indexes after a setting was stored or deleted.

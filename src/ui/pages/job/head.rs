@@ -275,7 +275,8 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
 fn place(spec: &JobSpec, workers: usize) -> Markup {
     html! {
         dd {
-            @if spec.worker_selector.is_empty() { "Any worker" } @else { "Workers with" }
+            @if spec.worker_selector.is_empty() { "Any worker" @if spec.name.contains('/') { " that serves its folder" } }
+            @else { "Workers with" }
             @for (name, value) in &spec.worker_selector { " " code { (name) "=" (value) } }
             @if let Some(user) = &spec.user { ", as " code { (user) } }
             @if let Some(directory) = &spec.working_dir { ", in " code { (directory) } }
