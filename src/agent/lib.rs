@@ -49,8 +49,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use chrono_flow_model::WorkerId;
 use chrono_flow_model::limits::WORKER_SLOTS_MAX;
+use chrono_flow_model::{Accounts, WorkerId};
 use chrono_flow_rpc::link::{Dial, Io, Purpose};
 use chrono_flow_rpc::services::wire::INLINE_OUTPUT_BYTES_MAX;
 
@@ -151,6 +151,7 @@ impl Agent {
         let grant_wish = Arc::new(GrantWish::default());
         let data_dir_id = data_dir.id;
         let (ready, is_ready) = oneshot::channel();
+        let accounts = Some(Accounts { own: users::own_name(), rules: guardian.run_as.clone() });
         let life = Life {
             guardian,
             config: config.clone(),
@@ -174,8 +175,14 @@ impl Agent {
         let shutdown = CancellationToken::new();
         let (for_links, for_tasks) = (shutdown.clone(), shutdown.clone());
         let links = Links::new(controllers, move |address| RpcLink::start(address, dial.clone(), for_links.clone()));
-        let caller =
-            Caller { worker: config.worker, data_dir: data_dir_id, address: config.address, labels: config.labels, slots: config.slots };
+        let caller = Caller {
+            worker: config.worker,
+            data_dir: data_dir_id,
+            address: config.address,
+            labels: config.labels,
+            slots: config.slots,
+            accounts,
+        };
         let shared = Arc::new(AgentContext {
             caller,
             requests,
@@ -185,7 +192,9 @@ impl Agent {
             grant_wish,
             has_left: false.into(),
             findings: Default::default(),
+            secret_files: Default::default(),
         });
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(cluster::tasks::list_secret_files(shared.clone(), config.secrets_dir)));
         cluster::tasks::start(shared.clone(), report_queue, move |task| {
             drop(tokio::spawn(for_tasks.clone().run_until_cancelled_owned(task)))
         });
@@ -401,6 +410,7 @@ fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
         output: Some(vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![0; bytes] }]),
         spooled_bytes: 0,
         usage: None,
+        secrets: Vec::new(),
         values: BTreeMap::new(),
         is_awaited: false,
         is_blocking: true,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
+use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs, Values};
 
@@ -27,6 +28,8 @@ pub struct Past {
     recorded_up_to: u64,
     /// The values for the next `Ended`.
     values: Option<(RunId, Values)>,
+    /// Of runs that have not ended.
+    secrets: BTreeMap<RunId, Vec<SecretSource>>,
     /// Runs that are in the table already.
     kept: BTreeSet<RunId>,
 }
@@ -63,6 +66,7 @@ impl Past {
     pub fn take_over(&mut self, run: RunId, job: &KeptJob, runs: &mut Runs) -> Option<(Token, Arc<Launch>)> {
         let PastRun::MaybeStarted { epoch, origin, .. } = self.runs.get(&run)? else { return None };
         let restored = runs.restore_kept(run, *epoch, origin.clone(), job);
+        runs.found_secrets(restored.0, self.secrets.remove(&run).unwrap_or_default());
         self.runs.remove(&run);
         self.kept.insert(run);
         Some(restored)
@@ -111,7 +115,11 @@ impl Past {
                 other => other,
             }),
             Record::Values { run, values } => self.values = Some((run, values)),
+            Record::Secrets { run, sources } => drop(self.secrets.insert(run, sources)),
             Record::Ended(mut ended) => {
+                if let Some(sources) = self.secrets.remove(&ended.run) {
+                    Arc::make_mut(&mut ended).secrets = sources;
+                }
                 if let Some((_, values)) = self.values.take().filter(|(run, _)| *run == ended.run) {
                     Arc::make_mut(&mut ended).values = values;
                 }
@@ -270,6 +278,7 @@ fn lose(
         output: captured.inline,
         spooled_bytes: captured.spooled_bytes,
         usage: None,
+        secrets: Vec::new(),
         values: Values::new(),
         is_awaited: false,
         is_blocking: true,

@@ -11,8 +11,8 @@ use chrono_flow_client::cli::JOB_HELP;
 pub use chrono_flow_client::cli::{
     AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, Check, ClientOptions,
     ClusterCommand, FlowCommand, FolderCommand, Format, ImportCommand, ImportFrom, JobBackfill, JobCommand, JobFields, JobHistory, JobList,
-    JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, ServiceCommand, Shell, StreamName,
-    TOKEN_VARIABLE, TargetCommand, TokenCommand, WorkerCommand,
+    JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, SecretCommand, ServiceCommand,
+    Shell, StreamName, TOKEN_VARIABLE, TargetCommand, TokenCommand, WorkerCommand,
 };
 
 pub use super::restore::Restore;
@@ -69,6 +69,9 @@ pub enum ClientCommand {
     /// Manage locks: limits that several jobs share.
     #[command(subcommand, after_help = EXIT_CODES)]
     Lock(LockCommand),
+    /// Manage secrets: passwords and keys that the cluster stores for jobs.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Secret(SecretCommand),
     /// Manage calendars: working days, holidays and windows.
     #[command(subcommand, after_help = EXIT_CODES)]
     Calendar(CalendarCommand),

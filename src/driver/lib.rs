@@ -8,7 +8,7 @@
 //!
 //! - `run_loop` is the loop, and starts the other tasks. `turns` has its handlers, and `orders` brings their results to the workers.
 //! - `requests` serves the API and the workers. `recorder` copies the ledger into the database. `monitor` watches the cluster.
-//! - `backfills` releases their instants.
+//! - `backfills` releases their instants. `secrets` seals and lists stored secrets.
 //! - `notify` sends notifications and traces.
 //! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
 //! - `occurrences` reads the work of each due time from the ledger and the history.
@@ -23,6 +23,7 @@ mod orders;
 mod recorder;
 mod requests;
 mod run_loop;
+mod secrets;
 mod state;
 mod turns;
 mod volatile;
@@ -33,7 +34,7 @@ pub use run_loop::{Parts, Surroundings, assemble, start};
 pub use state::machine::{Machine, SharedLedger, Update};
 pub use state::members::IN_PROCESS;
 pub use state::outputs::Spools;
-pub use state::peers::{NobodyElse, Peers};
+pub use state::peers::{NobodyElse, Peers, secret_keys};
 pub use state::queue::Request;
 pub use state::shared::{EngineConfig, EngineHandle, HistoryLimits};
 pub use turns::{Todo, Turns};

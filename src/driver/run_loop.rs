@@ -31,7 +31,7 @@ use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
 use super::state::outputs::{Connections, Outputs, Spools};
-use super::state::peers::{Peers, Pulses};
+use super::state::peers::{Peers, Pulses, secret_keys};
 use super::state::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
 use super::state::quorum::Quorum;
 use super::state::shared::{EngineConfig, EngineHandle, EngineState, OPENINGS_MAX, Reads, TroubleFacts};
@@ -124,10 +124,12 @@ pub fn start(
     let clock = Clock::default();
     let (events, from_links) = mpsc::channel(LINK_EVENTS_MAX);
     let for_links = shared.clone();
+    let with_secret = peers.clone();
     let links = LinkConfig {
         cluster: consensus.identity().cluster_id,
         skew_ms: config.settings.skew_ms_max,
         workers: workers.clone(),
+        secret_keys: Arc::new(move || secret_keys(with_secret.secret().as_deref())),
         events,
         clock: clock.clone(),
         count_sessions: Arc::new(move || for_links.current().sessions_len()),

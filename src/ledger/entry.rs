@@ -7,7 +7,9 @@ use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, level_max};
 use chrono_flow_model::settings::{self, Setting, SettingValue};
 
-use super::command::{CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, OccurrenceCommand, Request, WaitingFate};
+use super::command::{
+    CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, OccurrenceCommand, Request, SecretCommand, WaitingFate,
+};
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;
@@ -78,6 +80,7 @@ impl Command {
             ) => 3,
             Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => chrono_flow_model::level::STAYS,
             Command::Tell(NotificationUpdate::Deadlines { .. }) => chrono_flow_model::level::OCCURRENCES,
+            Command::Secret(SecretCommand::Reseal { .. } | SecretCommand::Used(_)) => chrono_flow_model::level::TEAMS,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {

@@ -1,5 +1,5 @@
-//! The value of an environment variable of a job: a text, or the name of a secret. The secret itself is in a file on the worker, so it is
-//! never in a job, a log or a database.
+//! The value of an environment variable of a job: a text, or the name of a secret. The secret itself is sealed in the ledger, or in a
+//! file on the worker, so it is never in a job.
 
 use schemars::{Schema, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

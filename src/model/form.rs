@@ -37,7 +37,7 @@ const FORMATS: &[Format] = &[
     ("label-name", "names without `=` and control characters", |text| !text.contains('=') && has_no_control(text)),
     ("label-value", "text without control characters", has_no_control),
     ("env-name", "names without `=` that don't start with CHRONO_FLOW_", |text| !text.contains('=') && !text.starts_with("CHRONO_FLOW_")),
-    ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", crate::secrets::is_secret_name),
+    ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", is_secret_name),
     ("header-name", "names of letters, digits and hyphens", |text| {
         text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
     }),
@@ -143,6 +143,11 @@ pub fn takes(schema: &Value, kind: &str) -> bool {
         Value::Array(several) => several.iter().any(is_kind),
         _ => kind == "string" && !choices(schema).is_empty(),
     }
+}
+
+/// Whether a name has only the characters that `{"secret": …}` allows.
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    !name.starts_with('.') && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
 /// Whether the schema accepts a text, or `{"secret": …}` instead.

@@ -35,6 +35,7 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
         ClientCommand::Folder(command) => commands::folders::run(&api()?, screen, command),
         ClientCommand::Run(command) => commands::runs::run(&api()?, screen, command),
         ClientCommand::Flow(command) => commands::runs::flows::command::run(&api()?, screen, command),
+        ClientCommand::Secret(command) => commands::secrets::run(&api()?, screen, command),
         ClientCommand::Lock(command) => commands::locks::run(&api()?, screen, command),
         ClientCommand::Calendar(command) => commands::calendars::run(&api()?, screen, command),
         ClientCommand::Backfill(command) => commands::calendars::backfills::run(&api()?, screen, command),

@@ -6,7 +6,8 @@ use std::sync::Mutex;
 use serde_json::{Map, Value};
 
 use super::{OutputRecord, Result, StoreError, StoredOutput};
-use chrono_flow_model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, RunId, SpecText};
+use chrono_flow_model::secrets::{SecretSource, join_sources, split_sources};
+use chrono_flow_model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, Run, RunId, SpecText};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The maximum size of an encoded page of output. Pages have about 1 MiB.
@@ -43,14 +44,15 @@ pub(super) fn decode_audit(ledger: u64, number: u64, text: &str) -> AuditRecord 
     read.unwrap_or_else(|| AuditRecord { ledger, number, action: "unreadable".into(), ..AuditRecord::default() })
 }
 
-/// The parameters of a run as JSON. None if it has none.
-pub(super) fn encode_parameters(parameters: &BTreeMap<String, String>) -> Option<String> {
+/// The parameters of a run and the sources of its secrets, as JSON. None if it has neither.
+pub(super) fn encode_parameters(run: &Run) -> Option<String> {
+    let parameters = join_sources(run.parameters.clone(), &run.secrets);
     (!parameters.is_empty()).then(|| serde_json::json!(parameters).to_string())
 }
 
 /// None if the text can't be read.
-pub(super) fn decode_parameters(text: Option<String>) -> Option<BTreeMap<String, String>> {
-    text.map_or(Some(BTreeMap::new()), |text| serde_json::from_str(&text).ok())
+pub(super) fn decode_parameters(text: Option<String>) -> Option<(BTreeMap<String, String>, Vec<SecretSource>)> {
+    text.map_or(Some(BTreeMap::new()), |text| serde_json::from_str(&text).ok()).map(split_sources)
 }
 
 pub(super) fn encode_flow(flow: &Membership) -> String {

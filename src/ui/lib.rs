@@ -38,7 +38,7 @@ pub use pages::run::{RunPage, run};
 pub use pages::runs::{RunsPage, runs};
 pub use pages::targets::{TargetsPage, targets};
 pub use pages::why::{Explained, why};
-pub use sent::{BACK, Sent, refill, refused};
+pub use sent::{BACK, Sent, WRITE_ONLY, refill, refused};
 pub use time::Clock;
 pub use widgets::{calendar_link, is_intended, listed, lock_link};
 

@@ -12,6 +12,8 @@ use super::widgets::{icon, prose};
 
 /// The hidden field with the page of a form. After an error, the address of the browser no longer tells it.
 pub const BACK: &str = "back";
+/// The field whose value no response repeats.
+pub const WRITE_ONLY: &str = "secret_value";
 
 /// The escaped values of each name. A form with rows can have thousands of names.
 type Values = BTreeMap<String, Vec<String>>;
@@ -32,7 +34,7 @@ pub fn refill(page: &str, sent: &Sent, why: Option<&str>) -> Option<String> {
     let start = pieces.next()?;
     let mut tags: Vec<Tag> = pieces.map(Tag::read).collect::<Option<_>>()?;
     let mut typed = Values::new();
-    for (name, value) in sent.fields.iter().filter(|(name, _)| name != BACK) {
+    for (name, value) in sent.fields.iter().filter(|(name, _)| name != BACK && name != WRITE_ONLY) {
         typed.entry(escaped(name)).or_default().push(escaped(value));
     }
     let starts = (0..tags.len()).filter(|at| tags[*at].name == "form");
@@ -65,11 +67,14 @@ pub fn refused(sent: &Sent, why: &str, needs_sign_in: bool) -> Markup {
                 details.fold {
                     summary { "Your input" }
                     div {
-                        @for (name, value) in fields() {
+                        @for (name, value) in fields().filter(|(name, _)| name != WRITE_ONLY) {
                             @if value.is_empty() { input type="hidden" name=(name); }
                             @else { div.field { label { (name) textarea.mono name=(name) spellcheck="false" { "\n" (value) } } } }
                         }
                     }
+                }
+                @if fields().any(|(name, _)| name == WRITE_ONLY) {
+                    div.field { label { "The value, once more" textarea.mono name=(WRITE_ONLY) required spellcheck="false" autocomplete="off" {} } }
                 }
                 input type="hidden" name=(BACK) value=(sent.back);
                 p.actions { button.primary { "Send it again" } a.button href=(sent.back) { "Cancel" } }

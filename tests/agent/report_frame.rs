@@ -26,7 +26,7 @@ fn usage_and_values_are_an_optional_end_of_the_frame() {
     let released: Released = (2, cluster, 4, worker.clone(), session, runs.clone());
     let usage = vec![Some(Usage { cpu_ms: 6, memory_peak_bytes: Some(7 << 30) })];
     let values = vec![(runs[0].run, [("A".into(), "1".into())].into())];
-    let report = Report { cluster, ledger: 4, worker, session, runs, usage, values };
+    let report = Report { cluster, ledger: 4, worker, session, runs, usage, values, secrets: Vec::new() };
     let read_today = |frame: &[u8]| match read(frame) {
         ControllerRequest::Report { report } => report,
         other => panic!("{other:?}"),

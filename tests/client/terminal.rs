@@ -22,8 +22,18 @@ impl Terminal {
     }
 
     /// Standard output goes to `stdout`, if that is given.
-    pub fn start_with(mut command: Command, stdout: Option<Stdio>) -> Terminal {
-        let (mut screen, terminal) = open();
+    pub fn start_with(command: Command, stdout: Option<Stdio>) -> Terminal {
+        Terminal::start_on(open(), command, stdout)
+    }
+
+    /// The command also reads from the terminal. Returns its keyboard.
+    pub fn with_keyboard(mut command: Command) -> (Terminal, File) {
+        let (screen, terminal) = open();
+        command.stdin(terminal.try_clone().unwrap());
+        (Terminal::start_on((screen.try_clone().unwrap(), terminal), command, None), screen)
+    }
+
+    fn start_on((mut screen, terminal): (File, OwnedFd), mut command: Command, stdout: Option<Stdio>) -> Terminal {
         let stdout = stdout.unwrap_or_else(|| terminal.try_clone().unwrap().into());
         let child = command.env("TERM", "xterm").env("NO_COLOR", "1").stdout(stdout).stderr(terminal).spawn().unwrap();
         let written = Arc::new(Mutex::new(Vec::new()));

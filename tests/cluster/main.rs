@@ -29,6 +29,8 @@ mod renewal;
 mod repairs;
 mod rotation;
 mod sealed;
+mod secrets;
+mod sharing;
 mod sign_in;
 mod storm;
 mod target_troubles;

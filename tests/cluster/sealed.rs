@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::postgres::binaries;
 use crate::wait::{eventually, now_ms};
 
-fn tool(cluster: &Cluster, name: &str, args: &[&str]) -> String {
+pub fn tool(cluster: &Cluster, name: &str, args: &[&str]) -> String {
     let output = Command::new(binaries().join(name)).args(["--dbname", &cluster.postgres.url()]).args(args).output().unwrap();
     assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -23,14 +23,14 @@ fn sql(cluster: &Cluster, text: &str) -> String {
 }
 
 #[track_caller]
-fn wait_count(cluster: &Cluster, rows: &str, count: usize) {
+pub fn wait_count(cluster: &Cluster, rows: &str, count: usize) {
     eventually(&format!("there are {count} of {rows}"), || {
         (sql(cluster, &format!("SELECT count(*) FROM {rows}")).parse() == Ok(count)).then_some(())
     });
 }
 
 /// All controllers lose their disks, and start again after `meanwhile`.
-fn found_anew(cluster: &mut Cluster, meanwhile: impl FnOnce(&Cluster)) {
+pub fn found_anew(cluster: &mut Cluster, meanwhile: impl FnOnce(&Cluster)) {
     for node in cluster.controllers.values_mut() {
         node.kill();
         node.wipe();
@@ -39,7 +39,7 @@ fn found_anew(cluster: &mut Cluster, meanwhile: impl FnOnce(&Cluster)) {
     cluster.controllers.values_mut().for_each(|node| node.start());
 }
 
-fn has_trouble(cluster: &Cluster, id: u64, code: &str) -> bool {
+pub fn has_trouble(cluster: &Cluster, id: u64, code: &str) -> bool {
     cluster.view(id).is_some_and(|view| view["troubles"].as_array().unwrap().iter().any(|trouble| trouble["code"] == code))
 }
 

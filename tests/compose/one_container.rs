@@ -25,8 +25,8 @@ fn one_container_serves_calls_from_outside() {
 #[test]
 #[ignore = "needs Docker"]
 fn commands_run_as_the_user_of_their_folder_and_get_its_secret() {
-    let operations = |part| example("docs/operations.md", part).replace("chrono-flow --role worker …", "server");
-    let (run_as, secrets) = (operations("--run-as billing"), operations("--secrets-dir"));
+    let of_server = |page, part| example(page, part).replace("chrono-flow --role worker …", "server");
+    let (run_as, secrets) = (of_server("docs/operations.md", "--run-as billing"), of_server("docs/secrets.md", "--secrets-dir"));
     let script = format!(
         r#"for user in chrono-flow-worker deploy backup postgres; do id $user || useradd -m $user; done
         install -d -o chrono-flow-worker /data

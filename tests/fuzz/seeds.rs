@@ -243,6 +243,7 @@ fn life() -> Vec<Command> {
         })),
         Command::ForgetAudit { up_to: 1 },
         Command::ForgetOutput { run: RUN },
+        Command::Secret(chrono_flow_ledger::SecretCommand::Used(vec![(RUN, Vec::new())])),
         Command::Put {
             request: Request { id: Uuid::from_u128(8), is_named: false },
             kind: "invitation".into(),
@@ -289,6 +290,7 @@ fn run() -> Run {
         waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
+        secrets: Vec::new(),
         started_at: Some(AT),
         finished_at: Some(AT),
         exit_code: None,
@@ -463,6 +465,7 @@ fn open_session() -> OpenSession {
         journal_is_whole: true,
         strangers: vec![(RunRef { run: RUN, epoch: 2 }, origin())],
         keeping: None,
+        accounts: None,
     }
 }
 
@@ -481,6 +484,8 @@ fn heartbeat() -> Heartbeat {
         version: None,
         git_commit: None,
         findings: Vec::new(),
+        accounts: None,
+        secret_files: None,
         level: None,
     }
 }
@@ -490,7 +495,16 @@ fn report() -> Report {
     let outcome = Outcome { exit_code: Some(1), ..Outcome::unstarted(RunState::Failed, None, AT) };
     let ended = RunEvent::Ended { outcome, output: Some(output) };
     let runs = [RunEvent::Started { at: AT }, ended].map(|event| RunReport { run: RUN, epoch: 1, event }).into();
-    Report { cluster: CLUSTER, ledger: LEDGER, worker: WorkerId("w".into()), session: SESSION, runs, usage: Vec::new(), values: Vec::new() }
+    Report {
+        cluster: CLUSTER,
+        ledger: LEDGER,
+        worker: WorkerId("w".into()),
+        session: SESSION,
+        runs,
+        usage: Vec::new(),
+        values: Vec::new(),
+        secrets: Vec::new(),
+    }
 }
 
 fn order<T>(body: T) -> Order<T> {

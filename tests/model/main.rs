@@ -18,6 +18,8 @@
 //! | `flows` | I: steps, edits of their edges, fan-outs, locks and `needs` |
 //! | `calendars` | J: a moved fire under edits and skips, a backfill, and the last success |
 //! | `occurrences` | K: the result of one due time, health, messages, repairs and `needs` |
+//! | `sharing` | L1 to L3: a policy that is set during a plan, and turns at a full worker |
+//! | `secrets` | L4: a stored secret, while its job moves and the cluster secret is replaced |
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
 //! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
@@ -44,5 +46,7 @@ mod recording;
 mod requests;
 mod restoring;
 mod sealing;
+mod secrets;
+mod sharing;
 mod start_time;
 mod taking_back;

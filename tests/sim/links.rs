@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow_driver::{CallResult, Delivery, LinkEvent, OrderBatch};
+use chrono_flow_driver::{CallResult, Delivery, LinkEvent, OrderBatch, Peers, secret_keys};
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::staging::Orders;
 use chrono_flow_ledger::Ledger;
@@ -88,7 +88,7 @@ impl Links {
     }
 
     /// Continues all links. Returns messages to send and finished batches.
-    pub fn pump(&mut self, now_ms: u64, skew_ms: i64) -> (Vec<(Place, Message)>, Vec<LinkEvent>) {
+    pub fn pump(&mut self, now_ms: u64, skew_ms: i64, peers: &dyn Peers) -> (Vec<(Place, Message)>, Vec<LinkEvent>) {
         let (mut messages, mut events) = (Vec::new(), Vec::new());
         for (session, link) in &mut self.links {
             if link.call.is_some_and(|(_, deadline_ms)| now_ms >= deadline_ms) {
@@ -98,10 +98,10 @@ impl Links {
                 }
             }
             if link.carried.is_none() && now_ms >= link.rests_until_ms {
-                link.carried = link
-                    .waiting
-                    .take()
-                    .map(|batch| (Delivery::new(*session, batch.stages, batch.orders), (batch.ledger, batch.term), batch.reading));
+                link.carried = link.waiting.take().map(|batch| {
+                    let OrderBatch { ledger, term, reading, .. } = batch;
+                    (Delivery::of(batch, || secret_keys(peers.secret().as_deref())), (ledger, term), reading)
+                });
             }
             let Some((delivery, (ledger, term), reading)) = link.carried.as_mut().filter(|_| link.call.is_none()) else { continue };
             // Uses the clocks as they were judged, because the wall clock may have changed since.

@@ -46,6 +46,7 @@ impl WorkerTasks {
             grant_wish: Arc::default(),
             has_left: AtomicBool::new(false),
             findings: Default::default(),
+            secret_files: Default::default(),
         });
         let reports = Arc::new(ReportQueue::default());
         let (spawn, spawned) = std::sync::mpsc::channel();

@@ -57,3 +57,8 @@ pub fn database(data_dir: &Path) -> rusqlite::Connection {
 pub fn count(data_dir: &Path, rows: &str) -> i64 {
     database(data_dir).query_row(&format!("SELECT count(*) FROM {rows}"), [], |row| row.get(0)).unwrap()
 }
+
+/// The names of the files below a directory that contain this text, one on each line.
+pub fn files_with(dir: &Path, text: &str) -> String {
+    String::from_utf8(Command::new("grep").args(["-rlF", text]).arg(dir).output().unwrap().stdout).unwrap()
+}

@@ -209,6 +209,7 @@ impl Light {
             git_commit: None,
             findings: Vec::new(),
             secret_files: None,
+            accounts: None,
             level: Some(chrono_flow::level::level_max()),
         };
         ControllerRequest::Heartbeat { heartbeat }

@@ -10,9 +10,9 @@ use crate::runs::{Claims, Granted};
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::limits::HEARTBEAT_MS;
 use chrono_flow_model::worker::NodeVersion;
-use chrono_flow_model::{SessionId, UnixMs, WorkerId};
+use chrono_flow_model::{Accounts, SessionId, UnixMs, WorkerId};
 use chrono_flow_platform::commit;
-use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
+use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, Keeping, OpenSession, PROTOCOL_VERSION, Report, RunReport};
 
 use super::requests::AgentStatus;
 
@@ -48,6 +48,7 @@ pub struct Caller {
     pub address: String,
     pub labels: BTreeMap<String, String>,
     pub slots: u32,
+    pub accounts: Option<Accounts>,
 }
 
 /// `now` is the time on the wall clock. Only `open_session` has a result for a worker that does not belong to a cluster yet.
@@ -69,7 +70,8 @@ impl Caller {
             to_report: claims.to_report,
             journal_is_whole: claims.journal_is_whole,
             strangers: claims.strangers,
-            keeping: claims.keeping,
+            keeping: claims.keeping.or_else(|| self.accounts.as_ref().map(|_| Keeping { keep_ms: 0, kept: Vec::new() })),
+            accounts: self.accounts.clone(),
         }
     }
 
@@ -89,6 +91,8 @@ impl Caller {
             git_commit: commit::own(),
             level: Some(level_max()),
             findings: Vec::new(),
+            secret_files: None,
+            accounts: self.accounts.clone(),
         })
     }
 
@@ -101,6 +105,7 @@ impl Caller {
             runs,
             usage: Vec::new(),
             values: Vec::new(),
+            secrets: Vec::new(),
         })
     }
 

@@ -11,7 +11,7 @@ use chrono_flow_rpc::services::wire::{RunEvent, RunReport};
 
 /// Maximum size of output in one report: half a frame.
 const REPORT_BATCH_BYTES_MAX: u64 = 4 * 1024 * 1024;
-/// Maximum size of values in one report. They go into one entry of the log.
+/// Maximum size of values and sources of secrets in one report. They go into one entry of the log.
 const REPORT_VALUES_BYTES_MAX: usize = 256 * 1024;
 
 /// The queue of ends.
@@ -37,7 +37,7 @@ impl Ends {
         let (mut bytes, mut values_bytes) = (0, 0);
         while let Some(ended) = self.0.front() {
             bytes += ended.inline_bytes();
-            values_bytes += values::size(&ended.values);
+            values_bytes += values::size(&ended.values) + ended.secrets.iter().map(|it| size_of_val(it) + it.path.len()).sum::<usize>();
             let is_full = bytes > REPORT_BATCH_BYTES_MAX || values_bytes > REPORT_VALUES_BYTES_MAX;
             if batch.len() == runs_max || (is_full && !batch.is_empty()) {
                 break;

@@ -251,7 +251,8 @@ pub async fn run(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
 async fn send(links: &Links, shared: &AgentContext, session: SessionId, ended: &[Arc<Ended>]) -> Result<ReportAck, Missed> {
     let Some(report) = shared.report(session, reports(ended)) else { return Err(Missed::NotConnected) };
     let values = ended.iter().filter(|ended| !ended.values.is_empty()).map(|ended| (ended.run, ended.values.clone())).collect();
-    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), values, ..report }).await
+    let secrets = ended.iter().filter(|ended| !ended.secrets.is_empty()).map(|ended| (ended.run, ended.secrets.clone())).collect();
+    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), values, secrets, ..report }).await
 }
 
 #[cfg(test)]

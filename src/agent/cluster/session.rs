@@ -46,6 +46,8 @@ pub struct AgentContext {
     pub has_left: AtomicBool,
     /// The problems of this machine, for the heartbeats.
     pub findings: std::sync::Mutex<Vec<chrono_flow_model::trouble::Finding>>,
+    /// The files in `--secrets-dir`, for the heartbeats.
+    pub secret_files: std::sync::Mutex<Option<chrono_flow_model::secrets::SecretFiles>>,
 }
 
 /// Triggers heartbeats early, because something waits for a grant.
@@ -66,7 +68,7 @@ impl GrantWish {
 impl AgentContext {
     fn heartbeat(&self, session: SessionId) -> Option<Heartbeat> {
         let heartbeat = self.caller.heartbeat(&self.status.borrow(), session, (self.clock)().wall())?;
-        Some(Heartbeat { findings: self.findings.locked().clone(), ..heartbeat })
+        Some(Heartbeat { findings: self.findings.locked().clone(), secret_files: self.secret_files.locked().clone(), ..heartbeat })
     }
 
     #[doc(hidden)]

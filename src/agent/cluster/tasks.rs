@@ -1,10 +1,15 @@
 //! Starts the tasks that call the controllers, and drains a worker. This code, `session` and `reports` reach the network and the clock only
 //! through `AgentContext`, so the simulation runs them too.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+
+use chrono_flow_platform::os::clock::Clock;
+use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_platform::os::secrets;
 
 use super::reports::{self, ReportQueue};
 use super::requests::SessionRequest;
@@ -85,4 +90,19 @@ pub async fn hand_back(shared: &AgentContext) {
     let mut status = shared.status.clone();
     let is_done = status.wait_for(|status| status.is_draining && status.counts.waiting + status.counts.unreported == 0);
     let _ = tokio::time::timeout(HAND_BACK_WAIT, is_done).await;
+}
+
+/// Keeps the list of secret files up to date, so that controllers can tell a mistyped name from that of a file.
+pub(crate) async fn list_secret_files(shared: Arc<AgentContext>, dir: Option<PathBuf>) {
+    const LIST_EVERY: Duration = Duration::from_secs(2);
+    let Some(dir) = dir else {
+        *shared.secret_files.locked() = Some(Default::default());
+        return;
+    };
+    loop {
+        let dir = dir.clone();
+        let files = tokio::task::spawn_blocking(move || secrets::list(&dir)).await;
+        *shared.secret_files.locked() = files.ok().flatten();
+        Clock::default().rest(LIST_EVERY).await;
+    }
 }

@@ -91,7 +91,13 @@ mod tests {
         spec.env = [("PW".into(), EnvValue::Secret("db".into()))].into();
         spec.parameters = [("PW".into(), Some("chosen".into()))].into();
         let origin = Arc::new(origin_in_tests("a"));
-        let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+        let launch = Launch {
+            run: RunId(uuid::Uuid::from_u128(1)),
+            origin,
+            spec: Arc::new(spec),
+            ends_with_lease: false,
+            secrets: Default::default(),
+        };
         let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
         assert_eq!(all.iter().filter(|(name, _)| name == "PW").map(|(_, value)| value.is_secret()).collect::<Vec<_>>(), [true]);
     }
@@ -102,7 +108,13 @@ mod tests {
         spec.env = [("LANG", "de_DE.UTF-8"), ("TOKEN", "secret"), ("DAY", "today")].map(|(name, value)| (name.into(), value.into())).into();
         spec.parameters = [("DAY".into(), Some("2026-01-31".into())), ("UNSET".into(), None)].into();
         let origin = Arc::new(origin_in_tests("Date Printer"));
-        let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+        let launch = Launch {
+            run: RunId(uuid::Uuid::from_u128(1)),
+            origin,
+            spec: Arc::new(spec),
+            ends_with_lease: false,
+            secrets: Default::default(),
+        };
         let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
         let text = |value: &EnvValue| if let EnvValue::Text(text) = value { text.clone() } else { panic!("a secret") };
         let get = |name: &str| all.iter().filter(|(each, _)| each == name).map(|(_, value)| text(value)).collect::<Vec<_>>();
@@ -121,7 +133,13 @@ mod tests {
     fn the_date_is_that_of_the_zone_of_the_job_unless_the_leader_sends_it() {
         let day_of = |spec: JobSpec| {
             let origin = Arc::new(origin_in_tests("a"));
-            let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+            let launch = Launch {
+                run: RunId(uuid::Uuid::from_u128(1)),
+                origin,
+                spec: Arc::new(spec),
+                ends_with_lease: false,
+                secrets: Default::default(),
+            };
             let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch).into_iter();
             Vec::from_iter(all.filter(|(name, _)| ["CHRONO_FLOW_DATE", "CHRONO_FLOW_TIME_ZONE"].contains(&&**name)).map(|(_, value)| value))
         };

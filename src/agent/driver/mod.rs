@@ -35,6 +35,7 @@ use crate::output::joblog::JobLog;
 use crate::output::spool::Spool;
 use crate::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, Token};
 use chrono_flow_model::failpoint;
+use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::{OutputPart, RunId, RunState, WorkerId};
 use chrono_flow_platform::os::clock;
 use chrono_flow_rpc::services::wire::{ReadOutput, Refusal};
@@ -82,7 +83,7 @@ pub struct Driver {
     alarm: Alarm,
     base: environment::Base,
     live: HashMap<Token, LiveRun>,
-    spawns: FuturesUnordered<futures::future::BoxFuture<'static, (Token, Result<guardian::Spawned, guardian::SpawnError>)>>,
+    spawns: FuturesUnordered<futures::future::BoxFuture<'static, (Token, SpawnResult)>>,
     /// Replies to send after the journal is written.
     answers: Vec<PendingReply>,
     flushed_at_us: i64,
@@ -419,10 +420,13 @@ impl Driver {
     }
 }
 
+/// The process, and the places in which its secrets were found.
+type SpawnResult = Result<(guardian::Spawned, Vec<SecretSource>), guardian::SpawnError>;
+
 enum Taken {
     Nothing,
     Kept(Vec<(RunId, KeptEvent)>),
-    Spawned(Token, Result<guardian::Spawned, guardian::SpawnError>),
+    Spawned(Token, SpawnResult),
     Notice(Option<Notice>),
     Request(Option<AgentRequest>),
 }

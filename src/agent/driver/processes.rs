@@ -12,14 +12,10 @@ use crate::output::mask::{self, Mask};
 use crate::runs::{Hang, Launch, Now, SpawnFailure, Token};
 use chrono_flow_model::JobSpec;
 use chrono_flow_model::failpoint;
-use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_platform::os::secrets;
 
 use super::live::LiveRun;
-use super::{Driver, boot_ms, timer};
-
-/// The process, and the places in which its secrets were found.
-pub(super) type SpawnResult = Result<(guardian::Spawned, Vec<SecretSource>), guardian::SpawnError>;
+use super::{Driver, SpawnResult, boot_ms, timer};
 
 impl Driver {
     /// Asks the guardian to start a process with two new pipes as its output.

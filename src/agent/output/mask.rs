@@ -23,10 +23,17 @@ pub fn in_order(secrets: &[String]) -> Vec<Vec<u8>> {
     // Without quotes, a shell drops the blanks around a value, and joins its words by one blank.
     let forms =
         whole.flat_map(|text| [text.to_owned(), text.trim().to_owned(), text.split_ascii_whitespace().collect::<Vec<_>>().join(" ")]);
-    let mut all: Vec<Vec<u8>> = forms.filter(|text| !text.is_empty()).map(String::into_bytes).collect();
+    let mut all: Vec<Vec<u8>> = forms.flat_map(as_shells_quote).filter(|text| !text.is_empty()).map(String::into_bytes).collect();
     all.sort_by(|one, other| other.len().cmp(&one.len()).then(one.cmp(other)));
     all.dedup();
     all
+}
+
+/// A text, and its forms between the quotes of `set -x`, `set` and `export -p`.
+fn as_shells_quote(text: String) -> [String; 4] {
+    let in_double_quotes =
+        ['\\', '"', '$', '`'].into_iter().fold(text.clone(), |text, special| text.replace(special, &format!("\\{special}")));
+    [text.replace('\'', r"'\''"), text.replace('\'', r#"'"'"'"#), in_double_quotes, text]
 }
 
 pub struct Mask {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use chrono_flow_model::secrets::{Handed, SecretSource};
 use chrono_flow_model::{
     ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage, Values,
 };
@@ -34,6 +35,8 @@ pub struct Launch {
     pub spec: Arc<JobSpec>,
     /// The guardian stops the run when the session's lease lapses, because another worker then gets a new attempt (PROTOCOL C5, D2).
     pub ends_with_lease: bool,
+    /// Only in memory (PROTOCOL L4).
+    pub secrets: Handed,
 }
 
 impl std::fmt::Debug for Launch {
@@ -194,6 +197,9 @@ pub struct Ended {
     /// The journal has them as `Record::Values`.
     #[serde(skip)]
     pub values: Values,
+    /// The journal has them as `Record::Secrets`.
+    #[serde(skip)]
+    pub secrets: Vec<SecretSource>,
     /// Another run waits for this end, so its report does not wait for further ends.
     #[serde(skip)]
     pub is_awaited: bool,
@@ -240,6 +246,8 @@ pub enum Record {
     NotWhole,
     /// The values of the run whose `Ended` follows (PROTOCOL I5).
     Values { run: RunId, values: Values },
+    /// The places in which the secrets of a run were found.
+    Secrets { run: RunId, sources: Vec<SecretSource> },
 }
 
 /// The actions for the driver, in this order. It first writes all journal records, and then carries out the others.

@@ -81,7 +81,7 @@ impl Runs {
     pub fn restore_kept(&mut self, run: RunId, epoch: Epoch, origin: Arc<Origin>, job: &KeptJob) -> (Token, Arc<Launch>) {
         let KeptJob { kill_grace_s, lost_after_s, max_output_bytes, success_exit_codes, .. } = job.clone();
         let spec = Arc::new(JobSpec { kill_grace_s, lost_after_s, max_output_bytes, success_exit_codes, ..JobSpec::default() });
-        let launch = Arc::new(Launch { run, ends_with_lease: origin.dies_with_lease, origin, spec });
+        let launch = Arc::new(Launch { run, ends_with_lease: origin.dies_with_lease, origin, spec, secrets: Default::default() });
         let token = self.next_token;
         self.next_token += 1;
         self.slots_taken += 1;

@@ -2,7 +2,7 @@
 //! and returns actions.
 //!
 //! Invariants:
-//! - A run starts at most once under one epoch, by priority and then by instant, and only with a free slot, an open session, a permit and
+//! - A run starts at most once under one epoch, in the order of `turns`, and only with a free slot, an open session, a permit and
 //!   no drain (PROTOCOL C2, C5). The journal has `Starting` before the spawn.
 //! - A revoked run never starts in this session. The journal has its tombstone before the acknowledgement (D1, E1).
 //! - A slot is free again when the run's processes are gone. A run has ended when they and its output have ended. The reporter repeats its
@@ -30,10 +30,12 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 mod tombstones;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use chrono_flow_model::secrets::{SecretSource, SourceKind};
 use chrono_flow_model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage, Values};
 use chrono_flow_rpc::services::wire::{HeldPhase, HeldRun};
 
@@ -180,6 +182,7 @@ struct Live {
     remains: Remains,
     group_gone: bool,
     usage: Option<Usage>,
+    secrets: Vec<SecretSource>,
     is_in_flow: bool,
     written: Option<Result<Values, String>>,
     captured: Option<Captured>,
@@ -338,6 +341,7 @@ impl Runs {
             Phase::Live(live) => {
                 let mut records = vec![accepted(held.epoch, &live.waited.launch), Record::Starting { run }];
                 records.extend(live.process.map(|process| process.record(run)));
+                records.extend(secrets_record(run, &live.secrets));
                 records
             }
             Phase::Ended { ended, closed_at } => {
@@ -371,6 +375,11 @@ impl Process {
     }
 }
 
+/// None for a run with only files. Release 3 can't read this record, and a worker may go back to it while it gets no stored secrets.
+fn secrets_record(run: RunId, sources: &[SecretSource]) -> Option<Record> {
+    sources.iter().any(|it| it.source == SourceKind::Stored).then(|| Record::Secrets { run, sources: sources.to_vec() })
+}
+
 fn accepted(epoch: Epoch, launch: &Launch) -> Record {
     Record::Accepted { run: launch.run, epoch, origin: launch.origin.clone() }
 }
@@ -380,13 +389,14 @@ impl Waiting {
         self.launch.spec.working_dir.as_deref()
     }
 
-    fn place(&self) -> queue::Place {
-        queue::Place {
+    fn place(&self) -> turns::Place {
+        turns::Place {
             rank: -i64::from(self.launch.priority()),
             is_shard: self.launch.spec.fan_out.is_some_and(|fan_out| fan_out.shards.is_some()),
             start_at_us: self.start_at_us,
             arrival: self.arrival,
             run: self.launch.run,
+            team: turns::Team::of(&self.launch.origin.job_name),
         }
     }
 }
@@ -402,6 +412,7 @@ impl Ended {
             output: Some(Vec::new()),
             spooled_bytes: 0,
             usage: None,
+            secrets: Vec::new(),
             values: Values::new(),
             is_awaited,
             is_blocking: launch.spec.overlap != chrono_flow_model::Overlap::Allow,

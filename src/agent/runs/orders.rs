@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use chrono_flow_model::limits::{MAX_OUTPUT_BYTES_MAX, NAME_CHARS_MAX};
+use chrono_flow_model::secrets::Handed;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
 use chrono_flow_rpc::services::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
@@ -76,8 +77,8 @@ impl Runs {
         if stage.origin.job_name.len() > JOB_NAME_BYTES_MAX {
             return StageResult::Declined(format!("the name of the job is longer than {JOB_NAME_BYTES_MAX} bytes"));
         }
-        let spec = match stage.spec.read() {
-            Ok(spec) => spec,
+        let (spec, secrets) = match stage.spec.read().and_then(|spec| Ok((spec, Handed::read(&stage.spec)?))) {
+            Ok(read) => read,
             Err(error) => {
                 return StageResult::Declined(format!("this worker can't read the job: {error}. If its version is too old, upgrade it"));
             }
@@ -87,7 +88,7 @@ impl Runs {
         let start_at_us = start_at_us(now, &stage);
         let ends_with_lease = stage.origin.dies_with_lease && !mutation::is(Mutation::RunsOutliveLease);
         let spec = JobSpec { max_output_bytes: spec.max_output_bytes.min(MAX_OUTPUT_BYTES_MAX), ..spec };
-        let launch = Arc::new(Launch { run: stage.run, origin: Arc::new(stage.origin), spec: Arc::new(spec), ends_with_lease });
+        let launch = Arc::new(Launch { run: stage.run, origin: Arc::new(stage.origin), spec: Arc::new(spec), ends_with_lease, secrets });
         let in_ms = (start_at_us - now.boot_us).div_euclid(1000);
         log::debug!("staged run {} of job {}, starts in {in_ms} ms", launch.run, launch.origin.job_name);
         self.journal(accepted(stage.epoch, &launch));

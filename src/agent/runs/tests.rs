@@ -3,6 +3,7 @@
 mod frozen;
 mod hanging;
 mod remains;
+mod turns;
 
 use uuid::Uuid;
 
@@ -77,6 +78,7 @@ fn transcript(runs: &mut Runs) -> String {
             Record::Revoked { run, epoch } => format!("journal revoked {}/{epoch}", n(run)),
             Record::Acknowledged { run, closed_at } => format!("journal acknowledged {} at {closed_at}", n(run)),
             Record::RecordedUpTo { index } => format!("journal recorded {index}"),
+            Record::Secrets { run, .. } => format!("journal secrets {}", n(run)),
             Record::Values { run, .. } => format!("journal values {}", n(run)),
             Record::NotWhole => "journal not whole".into(),
         },
@@ -456,6 +458,7 @@ fn the_journal_can_rebuild_each_phase() {
             Record::Ended(_) => "ended",
             Record::Acknowledged { .. } => "acknowledged",
             Record::Revoked { .. } => "revoked",
+            Record::Secrets { .. } => "secrets",
             Record::Values { .. } => "values",
             Record::Session { .. } | Record::NotStarted { .. } | Record::RecordedUpTo { .. } | Record::NotWhole => "other",
         };

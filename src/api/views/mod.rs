@@ -1,6 +1,6 @@
 //! The JSON bodies that both the server and the client use, so that they can't disagree about a field. Pure.
 //!
-//! - `jobs`, `runs`, `cluster` with `status`, `rights`, `targets`, `calendars`: requests and responses, by noun.
+//! - `jobs`, `runs`, `cluster` with `status`, `rights`, `secrets`, `targets`, `calendars`: requests and responses, by noun.
 //! - `problem`: errors. `warnings`: likely mistakes. `events`: followed output.
 //! - `summaries`: the parts of `Run`, `ClusterInfo` and other public types that the client reads.
 //! - `open`: a value of an enum that only a newer server may know. `fields`: checked names of fields. `escape`: text in URLs.
@@ -23,6 +23,7 @@ pub mod open;
 pub mod problem;
 pub mod rights;
 pub mod runs;
+pub mod secrets;
 pub mod status;
 pub mod summaries;
 pub mod targets;

@@ -17,6 +17,10 @@ pub trait Around {
     fn job(&self, name: &str) -> Option<Job>;
     /// None if the calendar of the job is unknown.
     fn agenda(&self, job: &Job) -> Option<Agenda>;
+    /// If the job surely finds no secret with this name: the paths of those that it would find.
+    fn secrets_instead_of(&self, _job: &JobSpec, _name: &str) -> Option<Vec<String>> {
+        None
+    }
 }
 
 pub fn old_successes(spec: &JobSpec, around: &dyn Around, now: UnixMs) -> Vec<Warning> {

@@ -83,7 +83,10 @@ fn create(api: &Api, jobs: Vec<Map<String, Value>>) -> Result<Vec<Result<u64, Fa
             return Err(Failure::Failed(format!("the server has sent {} results for {} jobs", results.len(), batch.jobs.len())));
         }
         let outcome = |(result, job): (BatchResult, &Map<String, Value>)| match result.error {
-            None => Ok(0),
+            None => {
+                warn_of_job(job.get("name").and_then(Value::as_str).unwrap_or_default(), &result.warnings);
+                Ok(0)
+            }
             Some(error) => Err(Failure::Refused(Box::new(Problem::read(error.status, &json!(error).to_string(), Some(&json!(job)))))),
         };
         let outcomes: Vec<_> = results.into_iter().zip(&batch.jobs).map(outcome).collect();
@@ -129,13 +132,17 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
     if let Ok(FolderChanged::<FolderSummary> { warnings, .. }) = answer.read() {
         warn(&warnings);
     }
-    // The plan has shown the other warnings.
-    for warning in answer.read::<Warnings>().unwrap_or_default().details.iter().filter(|warning| warning.is(Code::MovedRunLost)) {
-        note(format_args!("warning: job `{}`: {warning}", step.name));
-    }
+    warn_of_job(&step.name, &answer.read().unwrap_or_default());
     let pending = match step.action {
         Action::Delete => answer.read().map(|deleted: Deleted| deleted.pending_revocations),
         Action::Create | Action::Change => answer.read().map(|job: JobSummary| job.pending_revocations),
     };
     Ok(pending.map_or(0, u64::from))
+}
+
+/// The plan has shown the other warnings.
+fn warn_of_job(name: &str, warnings: &Warnings) {
+    for warning in warnings.details.iter().filter(|it| it.is(Code::MovedRunLost) || it.is(Code::UnknownSecret)) {
+        note(format_args!("warning: job `{name}`: {warning}"));
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! - `jobs`, `folders`, `locks`, `calendars`, `runs`, `schedules`. `find_job` finds the job that the user means.
 //! - `cluster`, `workers` with `drain`, `targets`. `service` installs the program on this machine.
-//! - `tokens`, `access`, `audit`.
+//! - `tokens`, `access`, `audit`, `secrets`.
 
 pub mod access;
 pub mod audit;
@@ -15,6 +15,7 @@ pub mod jobs;
 pub mod locks;
 pub mod runs;
 pub mod schedules;
+pub mod secrets;
 pub mod service;
 pub mod targets;
 pub mod tokens;

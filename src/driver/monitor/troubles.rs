@@ -119,8 +119,10 @@ impl EngineState {
             Some((worker, run, why))
         };
         let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
+        let seals = self.trouble_facts.seals.locked().clone();
         if secret.as_ref().is_some_and(|secret| secret.old().is_some()) {
             premises.old_secret.extend((known.settings.sealed_with != secret).then(|| "the database".into()));
+            premises.old_secret.extend((seals.sealed_with != secret && ledger.has_secrets()).then(|| "the stored secrets".into()));
             premises
                 .old_secret
                 .extend(self.authority().iter().flat_map(|key| credentials::with_old_secret(ledger, &hex::encode(key), now)));
@@ -172,6 +174,7 @@ impl EngineState {
             settings_left_out: known.settings.left_out,
             settings_missing: recorded::listed(&recorded::missing(ledger, now)),
         });
+        found.extend(crate::secrets::upkeep::unreadable(&seals).map(|trouble| Trouble { since: now, ..trouble }));
         found.extend(target_health::troubles(ledger, now));
         found.extend(super::calendars::troubles(ledger, now).map(|trouble| Trouble { since: now, ..trouble }));
         found.extend(self.job_health.broken_ties.locked().iter().map(|trouble| Trouble { since: now, ..trouble.clone() }));

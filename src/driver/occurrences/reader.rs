@@ -198,6 +198,7 @@ fn corrected(stored: Run, live: Run) -> Run {
         backfill_id: live.backfill_id.or(stored.backfill_id),
         decided_at: live.decided_at.or(stored.decided_at),
         parameters: if live.parameters.is_empty() { stored.parameters } else { live.parameters },
+        secrets: if live.secrets.is_empty() { stored.secrets } else { live.secrets },
         ..live
     }
 }

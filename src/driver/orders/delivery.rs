@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::staging::Orders;
-use chrono_flow_ledger::{Ledger, OpenRun, Session};
+use chrono_flow_ledger::{Ledger, OpenRun, PackedJob, Session};
+use chrono_flow_model::secrets::SecretKeys;
 use chrono_flow_model::{Origin, RunId, SessionId, UnixMs};
 use chrono_flow_rpc::services::wire::{Cancel, RevokeAck, RunRef, STAGE_BATCH_BYTES_MAX, STAGE_BATCH_RUNS_MAX, Stage, StageAck};
+
+use super::secrets::Opener;
 
 /// Orders for one session, for one term of the leader.
 pub struct OrderBatch {
@@ -19,12 +22,16 @@ pub struct OrderBatch {
     pub reading: Reading,
     pub stages: Vec<Stage>,
     pub orders: Orders,
+    /// The state that the stages come from, if they may need secrets from it. They are opened outside the main loop.
+    pub with_secrets: Option<Box<Ledger>>,
 }
 
 impl OrderBatch {
     pub fn new(session: Arc<Session>, term: u64, reading: Reading, orders: Orders, ledger: &Ledger) -> OrderBatch {
         let stages = orders.stage.iter().filter_map(|id| stage(ledger, ledger.open_run(*id)?)).collect();
-        OrderBatch { session, ledger: ledger.number(), term, reading, stages, orders }
+        let names_secret = |id: &RunId| ledger.open_run(*id).and_then(|run| run.job(ledger)).is_some_and(PackedJob::may_have_secrets);
+        let with_secrets = (ledger.has_secrets() && orders.stage.iter().any(names_secret)).then(|| Box::new(ledger.clone()));
+        OrderBatch { session, ledger: ledger.number(), term, reading, stages, orders, with_secrets }
     }
 }
 
@@ -42,6 +49,11 @@ pub struct LinkEvent {
 fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
     let assigned = run.assigned.as_ref()?;
     let head = assigned.job.head();
+    // A worker can claim any run of a lost ledger. If it really has the run, it needs no order.
+    if ledger.is_adopted(run.id) && ledger.is_at_forbidden_worker(run) {
+        return None;
+    }
+    let text = ledger.priority_max(head.name).map_or_else(|| assigned.job.text(), |max| assigned.job.text().with_priority_up_to(max));
     Some(Stage {
         run: run.id,
         epoch: run.epoch,
@@ -60,8 +72,8 @@ fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
         in_ms: 0,
         max_skew_ms: 0,
         spec: match ledger.variables(run.id) {
-            Some(parameters) => assigned.job.text().with_parameters(&parameters),
-            None => assigned.job.text(),
+            Some(parameters) => text.with_parameters(&parameters),
+            None => text,
         },
     })
 }
@@ -92,6 +104,7 @@ pub struct Delivery {
     orders: Orders,
     event: LinkEvent,
     has_asked: Asked,
+    opener: Option<Opener>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -104,7 +117,13 @@ enum Asked {
 impl Delivery {
     pub fn new(session: SessionId, stages: Vec<Stage>, orders: Orders) -> Delivery {
         let event = LinkEvent { session, ..LinkEvent::default() };
-        Delivery { rest: stages.into(), staging: Vec::new(), orders, event, has_asked: Asked::Stage }
+        Delivery { rest: stages.into(), staging: Vec::new(), orders, event, has_asked: Asked::Stage, opener: None }
+    }
+
+    /// Delivers a batch with its stored secrets.
+    pub fn of(batch: OrderBatch, keys: impl FnOnce() -> SecretKeys) -> Delivery {
+        let opener = batch.with_secrets.map(|ledger| Opener { ledger, keys: keys() });
+        Delivery { opener, ..Delivery::new(batch.session.id, batch.stages, batch.orders) }
     }
 
     /// Whether all calls are made.
@@ -165,7 +184,10 @@ impl Delivery {
     fn next_chunk(&mut self) -> Vec<Stage> {
         let mut chunk = Vec::new();
         let mut bytes = 0;
-        while let Some(stage) = self.rest.front() {
+        while let Some(stage) = self.rest.front_mut() {
+            if let Some(opener) = &self.opener {
+                opener.complete(stage);
+            }
             bytes += 500 + stage.spec.as_str().len();
             if !chunk.is_empty() && (bytes > STAGE_BATCH_BYTES_MAX || chunk.len() >= STAGE_BATCH_RUNS_MAX) {
                 break;

@@ -9,6 +9,7 @@ use chrono_flow_engine::staging::Orders;
 use chrono_flow_ledger::Session;
 use chrono_flow_model::ClusterId;
 use chrono_flow_model::failpoint;
+use chrono_flow_model::secrets::SecretKeys;
 use chrono_flow_platform::os::clock::Clock;
 use chrono_flow_rpc::client::{Connected, Reconnecting};
 use chrono_flow_rpc::link::{BACKOFF_MAX, Backoff, Dial, Purpose, ToWorker};
@@ -35,6 +36,7 @@ pub struct LinkConfig {
     pub cluster: ClusterId,
     pub skew_ms: i64,
     pub workers: Arc<dyn Dial>,
+    pub secret_keys: Arc<dyn Fn() -> SecretKeys + Send + Sync>,
     pub events: mpsc::Sender<LinkEvent>,
     pub clock: Clock,
     pub count_sessions: Arc<dyn Fn() -> usize + Send + Sync>,
@@ -87,15 +89,16 @@ impl Carrier {
     }
 
     async fn carry(&mut self, batch: OrderBatch) -> LinkEvent {
-        let mut delivery = Delivery::new(self.session.id, batch.stages, batch.orders);
+        let OrderBatch { ledger, term, reading, .. } = batch;
+        let mut delivery = Delivery::of(batch, &*self.config.secret_keys);
         while !delivery.is_done() {
             // Connects first, because `in_ms` is relative to the time of sending.
             let client = connect(&self.client, &*self.config.workers, &self.session, Purpose::Orders).await;
             // The clock may have jumped since it was judged, and the worker trusts this time more than its own (PROTOCOL C6).
-            let now = batch.reading.wall + (self.config.clock.boot_ms() - batch.reading.boot_ms);
+            let now = reading.wall + (self.config.clock.boot_ms() - reading.boot_ms);
             let Some(call) = delivery.next(now, self.config.skew_ms) else { break };
             let answer = match client {
-                Ok(client) => self.call(client, (batch.ledger, batch.term), call).await.unwrap_or(CallResult::Failed),
+                Ok(client) => self.call(client, (ledger, term), call).await.unwrap_or(CallResult::Failed),
                 Err(error) => {
                     log::debug!("can't reach worker {}: {error}", self.session.worker);
                     CallResult::Failed

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::requests::reads::in_turn;
+use crate::secrets::upkeep::{Upkeep, has_old_seals};
 use crate::state::pace::Pace;
 use crate::state::peers::keys;
 use crate::state::shared::EngineState;
@@ -39,7 +40,9 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut all, mut settings) = (SettingsMap::new(), Arc::new(Settings::new()));
     let (mut compared, mut next) = (None, Instant::now());
     let mut pace = Pace::new(&inner, &shutdown);
+    let mut seals = Upkeep::default();
     while !shutdown.is_requested() {
+        seals.tend(&inner).await;
         let is_writer = is_writer(&inner);
         if let Some(ledger) = is_writer.then(|| inner.shared.ledger()).filter(|ledger| !all.ptr_eq(ledger.all_settings())) {
             (all, settings) = (ledger.all_settings().clone(), Arc::new(recorded::settings(&ledger)));
@@ -83,7 +86,7 @@ async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
     inner.volatile.database.set_settings(SettingsSeen {
         is_blank: rows == 0 && stored.mark.is_none(),
         left_out: recorded::listed(&opened.left_out),
-        sealed_with: secret.filter(|_| !opened.needs_old_secret),
+        sealed_with: secret.filter(|secret| !opened.needs_old_secret && !has_old_seals(&opened.settings, secret)),
     });
     let Some(change) = change else { return Ok(COMPARE_EVERY + PAUSE_PER_ROW * rows as u32) };
     inner.volatile.database.note(inner.store.record_settings(number, change).await)?;

@@ -10,9 +10,11 @@ use futures::FutureExt;
 
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::ClockApi;
-use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Reply};
+use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Reply, SecretCommand};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::flows::values;
+use chrono_flow_model::level::TEAMS;
+use chrono_flow_model::secrets::{SOURCES_MAX, SecretSource, is_secret_path};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Outcome, Run, RunId, RunState, Usage, Values, WorkerId};
 use chrono_flow_rpc::services::wire::{OpenSession, Refusal, Report, ReportAck, RunEvent, RunReport};
@@ -54,7 +56,7 @@ impl EngineHandle {
     /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
-        let Report { worker, session, runs, usage, values, .. } = report;
+        let Report { worker, session, runs, usage, values, secrets, .. } = report;
         let ended = Vec::from_iter(runs.iter().filter(|it| matches!(it.event, RunEvent::Ended { .. })).map(|it| it.run));
         let ledger = self.inner.shared.current();
         let mut usage = usage.into_iter();
@@ -63,9 +65,10 @@ impl EngineHandle {
         let values: BTreeMap<RunId, Values> = values.into_iter().collect();
         let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
         let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
+        let sources = sources_command(&ledger, &ends, secrets);
         drop(ledger);
         Box::pin(self.recall_outcomes(&mut ends)).await;
-        let term = self.close_pending(&mut ends, of_members).await?;
+        let term = self.close_pending(&mut ends, of_members, sources).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
             Box::pin(self.correct(&worker, end, &values)).await?;
@@ -126,13 +129,13 @@ impl EngineHandle {
     }
 
     /// Proposes one `Close` for all pending ends, and waits until it is applied (PROTOCOL E5). Returns the term for the answer.
-    async fn close_pending(&self, ends: &mut [End], values: Option<Command>) -> Result<u64, Refusal> {
+    async fn close_pending(&self, ends: &mut [End], values: Option<Command>, sources: Option<Command>) -> Result<u64, Refusal> {
         let runs: Vec<Closing> = ends.iter().filter_map(End::pending).cloned().collect();
         if runs.is_empty() {
             return Ok(self.inner.shared.status().term);
         }
         let close = Command::Close { at: self.inner.clock.wall(), runs };
-        let commands = values.into_iter().chain([close]).collect();
+        let commands = values.into_iter().chain([close]).chain(sources).collect();
         failpoint!("before-close");
         if mutation::is(Mutation::AcknowledgesProposals) {
             return Ok(self.close_without_waiting(commands, ends));
@@ -140,7 +143,7 @@ impl EngineHandle {
         // If this node is deposed meanwhile, the worker hears "not leader", and reports all ends to the next one.
         let applied = self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?;
         failpoint!("after-close");
-        let Some(Reply::Closed(indices)) = applied.replies.into_iter().next_back() else {
+        let Some(Reply::Closed(indices)) = applied.replies.into_iter().find(|reply| matches!(reply, Reply::Closed(_))) else {
             return Err(Refusal::Failed("the ends were not applied".into()));
         };
         for (end, index) in ends.iter_mut().filter(|end| end.pending().is_some()).zip(indices) {
@@ -237,6 +240,16 @@ fn values_command<'a>(ends: impl IntoIterator<Item = &'a mut Closing>, reported:
         }
     }
     (!runs.is_empty()).then_some(Command::Flow(FlowCommand::Values(runs)))
+}
+
+/// The command that follows the ends of runs with secrets. Leaves out what no correct worker sends.
+fn sources_command(ledger: &Ledger, ends: &[End], mut reported: Vec<(RunId, Vec<SecretSource>)>) -> Option<Command> {
+    if reported.is_empty() || ledger.level() < TEAMS {
+        return None;
+    }
+    let closing = BTreeSet::from_iter(ends.iter().filter_map(End::pending).map(|closing| closing.run));
+    reported.retain(|(run, all)| closing.contains(run) && all.len() <= SOURCES_MAX && all.iter().all(|it| is_secret_path(&it.path)));
+    Some(Command::Secret(SecretCommand::Used(reported)))
 }
 
 fn outcome_of(row: Run) -> Outcome {

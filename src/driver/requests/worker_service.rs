@@ -10,10 +10,10 @@ use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{ClockApi, EngineError};
 use chrono_flow_engine::leases::{lease_ms, spared_beats, unstarted_after};
 use chrono_flow_ledger::{Command, Reply, Request};
-use chrono_flow_model::settings::KEEPS_RUNS;
+use chrono_flow_model::settings::{ACCOUNTS, KEEPS_RUNS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::RefusalCause;
-use chrono_flow_model::{ClusterId, RunId, SessionId, UnixMs, WorkerId, limits};
+use chrono_flow_model::{Accounts, ClusterId, RunId, SessionId, UnixMs, WorkerId, limits};
 use chrono_flow_rpc::link::Io;
 use chrono_flow_rpc::served::Served;
 use chrono_flow_rpc::services::wire::{
@@ -161,6 +161,7 @@ impl EngineHandle {
         self.inner.volatile.workers.await_results(*session, retried, self.inner.clock.boot_ms());
         let (keep_ms, kept) = request.keeping.map(|keeping| (keeping.keep_ms, keeping.kept)).unwrap_or_default();
         self.note_keeping(*session, request.data_dir, keep_ms).await?;
+        self.note_accounts(*session, request.data_dir, request.accounts).await?;
         let heartbeat = Heartbeat {
             cluster: self.inner.cluster,
             ledger: self.inner.shared.current().number(),
@@ -176,6 +177,8 @@ impl EngineHandle {
             git_commit: None,
             level: None,
             findings: Vec::new(),
+            secret_files: None,
+            accounts: None,
         };
         let grant = self.grant(*session, heartbeat).await?;
         self.check_kept(&kept)?;
@@ -207,6 +210,17 @@ impl EngineHandle {
         let unused = ledger.settings_of(KEEPS_RUNS.name).filter(|(key, _)| !in_use.contains(*key)).take(FORGOTTEN_MAX);
         let commands = [put].into_iter().chain(unused.map(|(key, _)| Command::unset(request(key), KEEPS_RUNS, key))).collect();
         self.inner.keep(commands).await.map_err(|error| self.refusal(error))
+    }
+
+    /// Commits the users of this worker, before it gets runs.
+    async fn note_accounts(&self, session: SessionId, data_dir: Uuid, accounts: Option<Accounts>) -> Result<(), Refusal> {
+        let key = data_dir.to_string();
+        if self.inner.shared.current().value(ACCOUNTS, &key) == accounts {
+            return Ok(());
+        }
+        let request = Request { id: Uuid::new_v5(&data_dir, format!("{session} accounts").as_bytes()), is_named: false };
+        let put = Command::put(request, ACCOUNTS, &key, accounts.as_ref()).expect("JSON has every text");
+        self.inner.keep(vec![put]).await.map_err(|error| self.refusal(error))
     }
 
     /// Refuses a worker with kept runs that are closed (PROTOCOL E6). Its session must be open, so that the others can't be given up.
@@ -253,7 +267,19 @@ impl EngineHandle {
             return Err(Refusal::OtherSession { ours: None, given: heartbeat.session });
         }
         let session = heartbeat.session;
+        self.learn_accounts(&heartbeat);
         self.grant(session, heartbeat).await
+    }
+
+    /// For a session that a leader of an earlier release has opened. If the commit fails, the next heartbeat repeats it.
+    fn learn_accounts(&self, heartbeat: &Heartbeat) -> Option<()> {
+        let accounts = heartbeat.accounts.as_ref().filter(|_| self.inner.is_licensed())?;
+        let ledger = self.inner.shared.current();
+        let session = ledger.session(heartbeat.session).filter(|session| ledger.accounts_of(session) != Some(accounts))?.clone();
+        let engine = self.clone();
+        let accounts = Some(accounts.clone());
+        tokio::spawn(async move { engine.note_accounts(session.id, session.data_dir, accounts).await });
+        Some(())
     }
 
     /// Returns a grant when a quorum has confirmed that this node still leads (PROTOCOL C3). The heartbeat is noted even if this node is

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 
 use chrono_flow_model::NodeId;
 use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::secrets::SecretKeys;
 use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_platform::os::lock::Locked;
@@ -42,6 +43,11 @@ pub trait Peers: Send + Sync + 'static {
 /// The keys for the settings in the database.
 pub fn keys(secret: Option<&ClusterSecret>) -> Keys {
     secret.map(|secret| Keys::new(secret.bytes(), secret.old())).unwrap_or_default()
+}
+
+/// The keys for the stored secrets.
+pub fn secret_keys(secret: Option<&ClusterSecret>) -> SecretKeys {
+    secret.map(|secret| SecretKeys::new(secret.bytes(), secret.old())).unwrap_or_default()
 }
 
 /// The peers of a cluster of one.

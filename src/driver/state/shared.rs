@@ -21,6 +21,7 @@ use chrono_flow_model::ClusterId;
 use chrono_flow_model::level::level_max;
 use chrono_flow_platform::os::clock::Clock;
 use chrono_flow_platform::os::threads::is_for_requests;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::HistoryWriter;
 
 use super::job_health::JobHealth;
@@ -130,10 +131,19 @@ pub struct TroubleFacts {
     /// The number of runs without a record, and the names of their jobs.
     pub unexplained: Mutex<(u64, Vec<String>)>,
     pub unreached: Mutex<Unreached>,
+    pub seals: Mutex<SealsSeen>,
     /// The ids of tokens that end soon, and whose use the ledger does not have yet.
     pub used_tokens: Mutex<BTreeSet<String>>,
     /// Whether `host` was set.
     pub knows_host: AtomicBool,
+}
+
+/// The stored secrets, as this controller has last checked them.
+#[derive(Clone, Default)]
+pub struct SealsSeen {
+    /// The cluster secret of that time, if no value waited for its seal.
+    pub sealed_with: Option<Arc<ClusterSecret>>,
+    pub unreadable: usize,
 }
 
 /// The targets that rules name in vain.

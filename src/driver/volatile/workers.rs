@@ -236,7 +236,9 @@ impl Workers {
         let returning = state.returning.iter().filter(|(_, it)| now_boot_ms < it.until_boot_ms).map(|(id, _)| *id);
         Fleet {
             unheard: sessions.values().filter(is_unheard).map(|health| health.session.id).chain(returning).collect(),
-            ..Fleet::new(sessions)
+            sessions,
+            index: Default::default(),
+            roster: ledger.roster(),
         }
     }
 
@@ -293,6 +295,19 @@ impl Workers {
             worker.refusal = Some(refusal);
         }
         workers
+    }
+
+    pub(crate) fn with_secret_file(&self, path: &str) -> BTreeSet<WorkerId> {
+        let state = self.lock();
+        let heartbeats = state.sessions.values().filter_map(|seen| seen.heartbeat.as_ref());
+        heartbeats.filter(|it| it.secret_files.as_ref().is_some_and(|files| files.may_have(path))).map(|it| it.worker.clone()).collect()
+    }
+
+    /// False if every worker has listed its secret files, and none has one of these paths.
+    pub(crate) fn may_have_secret_file(&self, paths: &[String]) -> bool {
+        let state = self.lock();
+        let mut lists = state.sessions.values().map(|seen| seen.heartbeat.as_ref()?.secret_files.as_ref());
+        lists.any(|files| files.is_none_or(|files| paths.iter().any(|path| files.may_have(path))))
     }
 
     /// What the workers have found wrong with their machines.

@@ -28,6 +28,7 @@ pub use crate::query::search::{Coming, JobList};
 pub use calendars::{CalendarChange, CalendarsApi};
 pub use chrono_flow_api::views::calendars::effects::CalendarEffects;
 pub use chrono_flow_api::views::runs::FailedFlows;
+pub use chrono_flow_api::views::secrets::SecretInfo;
 pub use chrono_flow_api::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 pub use clock::ClockWait;
 pub use cluster::{BackupStart, JobMeasures, Measures};

@@ -1,8 +1,9 @@
-//! Tokens, access rules and the audit.
+//! Tokens, access rules, secrets and the audit.
 
 use async_trait::async_trait;
 
-use chrono_flow_model::{AccessRule, AuditRecord, Token};
+use chrono_flow_api::views::secrets::SecretInfo;
+use chrono_flow_model::{AccessRule, AuditRecord, JobSpec, Token, WorkerId};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -22,6 +23,27 @@ pub trait RightsApi: Send + Sync + 'static {
     async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError>;
     /// Stores a rule. None deletes it.
     async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError>;
+
+    /// All stored secrets, by path, each with all its jobs.
+    async fn secrets(&self) -> Vec<SecretInfo> {
+        Vec::new()
+    }
+    /// Seals and stores a value. None deletes the secret.
+    async fn set_secret(&self, _path: &str, _value: Option<&str>, _requester: Requester) -> Result<(), EngineError> {
+        Err(EngineError::Conflict("this server stores no secrets".into()))
+    }
+    /// Some of the workers on which the commands of other teams could read this secret.
+    async fn workers_exposing(&self, _path: String) -> Vec<WorkerId> {
+        Vec::new()
+    }
+    /// Some of the workers that have a secret file with this path.
+    fn workers_with_file(&self, _path: &str) -> Vec<WorkerId> {
+        Vec::new()
+    }
+    /// If a job surely finds no secret with this name: the paths of the stored ones that it would find.
+    fn secrets_instead_of(&self, _job: &JobSpec, _name: &str) -> Option<Vec<String>> {
+        None
+    }
 
     /// The newest audit records, which may not be in the database yet.
     fn audit(&self) -> AuditEnd;

@@ -2,7 +2,7 @@
 //!
 //! - Configuration: `changes` of jobs and settings, the `import` into a new ledger, `invitations`, and the `audit` of all these.
 //! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
-//! - `flows` opens runs after others, splits them into parts, and checks their locks.
+//! - `flows` opens runs after others, splits them into parts, and checks their locks. `policies` checks the limits of their folders.
 //! - `calendars` moves and skips fires, and opens runs for past instants.
 //! - `occurrences` judges the work that has ended, and repairs it.
 //! - `notifications` creates messages about them, and `monitors` those for PagerDuty and Healthchecks.
@@ -22,6 +22,7 @@ mod monitors;
 pub(super) mod notifications;
 pub(super) mod occurrences;
 mod parameters;
+mod policies;
 mod sessions;
 mod turn;
 
@@ -111,6 +112,7 @@ impl Ledger {
             Command::Flow(command) => self.apply_flow(turn, command),
             Command::Calendar(command) => self.apply_calendar(turn, command),
             Command::Occurrence(command) => self.apply_occurrence(turn, command),
+            Command::Secret(command) => self.apply_secret(turn.index, command),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.
@@ -145,12 +147,13 @@ impl Ledger {
     }
 
     /// Assigns the current revision of the job (PROTOCOL B6), with a new epoch.
-    fn assign_to(&self, run: &mut OpenRun, session: Option<SessionId>) {
-        let Some(session) = session.filter(|session| self.session(*session).is_some()) else { return };
+    fn assign_to(&mut self, run: &mut OpenRun, session: Option<SessionId>) {
+        let Some(session) = session.filter(|id| self.session(*id).is_some_and(|it| self.may_assign(run, &it.worker))) else { return };
         let Some(job) = self.jobs.get(&run.job).cloned() else { return };
         run.epoch = run.epoch.saturating_add(1);
         let dies_with_lease = job.dies_with_lease();
         run.assigned = Some(Assignment { session, epoch: run.epoch, job, dies_with_lease });
+        self.take_place(run);
     }
 
     /// Ends an open run. A fan-out only stops its parts, and is closed when they have ended.
@@ -190,6 +193,7 @@ impl Ledger {
             self.work.failed_on.remove(&run.id);
         }
         self.forget_early(run.id);
+        self.free_place(run);
         self.open.remove(&run.id);
         self.open_of_job.remove(&(run.job, run.id));
         turn.touch(Effect::Run(run.id));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::secrets::split_sources;
 use chrono_flow_model::{Run, RunId};
 
 type Parameters = BTreeMap<String, String>;
@@ -23,7 +24,8 @@ impl Ledger {
         let parameters =
             if run.state.is_final() { self.parameters(run.id).map(|kept| Parameters::clone(kept)) } else { self.used_by(run.id) };
         let (flow, backfill_id) = (self.membership(run.id).cloned().map(Box::new), self.backfill_of(run.id));
-        Run { parameters: parameters.unwrap_or_default(), flow, backfill_id, moved_from: self.moved_from(&run), ..run }
+        let (parameters, secrets) = split_sources(parameters.unwrap_or_default());
+        Run { parameters, secrets, flow, backfill_id, moved_from: self.moved_from(&run), ..run }
     }
 
     pub(super) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {

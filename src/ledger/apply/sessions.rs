@@ -13,6 +13,15 @@ use chrono_flow_model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, R
 
 use super::turn::Turn;
 
+impl OpenRun {
+    /// Whether `take_over` has made its assignment, on nothing but the word of the worker. No real revision has such a head.
+    #[doc(hidden)]
+    pub fn is_self_assigned(&self) -> bool {
+        let head = self.assigned.as_ref().map(|assigned| assigned.job.head());
+        head.is_some_and(|head| !head.is_enabled && [head.created_at, head.updated_at, head.effective_from] == [self.scheduled_at; 3])
+    }
+}
+
 impl Ledger {
     /// Opens a session. The journal in the data directory proves what happened to the runs of earlier sessions:
     /// - Runs listed as not started are free.

@@ -1,9 +1,11 @@
 //! The commands of the ledger, their replies, and their effects.
 //!
 //! - `request`: its id, and its refusals. `occurrences`: the commands of level 7. `skip`: fires that don't run.
+//! `secrets` has the commands for stored secrets.
 
 mod occurrences;
 mod request;
+mod secrets;
 mod skip;
 
 use std::collections::BTreeMap;
@@ -21,6 +23,7 @@ use super::packed::Definition;
 
 pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
 pub use request::{Request, Unfit};
+pub use secrets::SecretCommand;
 pub use skip::Skip;
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
@@ -186,6 +189,8 @@ pub enum Command {
     Calendar(CalendarCommand),
     /// Level 7.
     Occurrence(OccurrenceCommand),
+    /// Level 7.
+    Secret(SecretCommand),
 }
 
 /// The commands for calendars, skips, backfills and the last success (PROTOCOL J).
@@ -567,4 +572,6 @@ pub enum Effect {
     Unrecorded,
     /// A calendar has a new revision.
     Calendar,
+    /// A policy has changed, or a label that one may ask for.
+    Policy,
 }

@@ -33,7 +33,7 @@ pub struct HttpRequest {
     pub body: Option<Box<str>>,
     pub expect_status: Vec<u16>,
     pub follow_redirects: bool,
-    /// The parts that the worker reads from its `--secrets-dir`, with the names of the secrets.
+    /// The parts that come from secrets, with the names of the secrets.
     pub secrets: BTreeMap<RequestPart, String>,
 }
 
@@ -49,7 +49,7 @@ pub enum RequestPart {
 #[serde(default)]
 #[schemars(extend("required" = ["url"]))]
 struct Written {
-    /// The URL of the request. `{"secret": "hook"}` reads it from the file `hook` in the `--secrets-dir` of the worker.
+    /// The URL of the request. `{"secret": "hook"}` takes it from the secret `hook`.
     #[schemars(schema_with = "url")]
     url: EnvValue,
     /// The method of the request.

@@ -3,11 +3,13 @@
 //! - `run`: one attempt, from its decision to its end. `ending`: that end as a sentence. `output`: what the command has printed.
 //! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
 //! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
+//! - `secret_sources`: the secrets that a run has used.
 
 pub mod cause;
 pub mod ending;
 pub mod flow;
 pub mod output;
 pub mod run;
+pub mod secret_sources;
 pub mod verdict;
 pub mod wait;

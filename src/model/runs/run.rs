@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
+use crate::runs::secret_sources::SecretSource;
 use crate::variants::variants;
 use crate::{JobId, Membership, Revision, RunId, UnixMs, Wait, WorkerId};
 
@@ -327,6 +328,10 @@ pub struct Run {
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub parameters: BTreeMap<String, String>,
+    /// The secrets that the command got, without their values. Only if there are any, and only after the run has ended.
+    #[serde(default, with = "outside_ledger", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<SecretSource>")]
+    pub secrets: Vec<SecretSource>,
     /// The place of the run in a flow or a fan-out. null: it belongs to none.
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "Option<Membership>")]
@@ -411,6 +416,7 @@ impl Run {
             waits_for: None,
             cpu_ms: None,
             memory_peak_bytes: None,
+            secrets: Vec::new(),
             output_bytes: 0,
             output_truncated: false,
             output_missing: None,

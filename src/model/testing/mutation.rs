@@ -210,6 +210,14 @@ pub enum Mutation {
     DeadlineIgnoresOpen,
     /// PROTOCOL K6: judging a deadline does not move it to the next day.
     DeadlineStays,
+    /// PROTOCOL L1: the labels that a worker gives itself count for a policy.
+    TrustsOwnLabels,
+    /// PROTOCOL L2: the parts of a fan-out don't count for `runs_max`.
+    PartsAreFree,
+    /// PROTOCOL L3: only priority and time decide who gets a slot.
+    NoTurns,
+    /// PROTOCOL L4: the leader finds the secrets of a run by the current name of its job, not by that of the assigned revision.
+    SecretsFollowRename,
 }
 
 /// Whether this bug is turned on.

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use chrono_flow_model::secrets::{SecretFiles, SecretSource};
 use chrono_flow_model::trouble::Finding;
 use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{
-    ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId,
+    Accounts, ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId,
 };
 
 /// The version of these messages. The handshake refuses nodes with another version.
@@ -121,7 +122,7 @@ pub struct Stage {
     pub start_at: UnixMs,
     pub in_ms: i64,
     pub max_skew_ms: i64,
-    /// The job in the revision that runs.
+    /// The job in the revision that runs, with the values of its stored secrets. Never write it to a file (PROTOCOL L4).
     pub spec: SpecText,
 }
 
@@ -254,6 +255,9 @@ pub struct OpenSession {
     /// The request is the end of its frame, so older controllers ignore this field.
     #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
     pub keeping: Option<Keeping>,
+    /// Set only together with `keeping`.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub accounts: Option<Accounts>,
 }
 
 /// The part of a request for a session that concerns `--keep-runs-s`.
@@ -306,8 +310,14 @@ pub struct Heartbeat {
     #[serde(deserialize_with = "if_present")]
     pub git_commit: Option<GitCommit>,
     /// The problems of the worker's machine. Set only together with `level`.
-    #[serde(deserialize_with = "if_present", skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "if_present")]
     pub findings: Vec<Finding>,
+    /// None if the worker can't list them. Set only together with `level`.
+    #[serde(deserialize_with = "if_present")]
+    pub secret_files: Option<SecretFiles>,
+    /// The same as in `OpenSession`, which a leader of an earlier release may have answered. Set only together with `level`.
+    #[serde(deserialize_with = "if_present")]
+    pub accounts: Option<Accounts>,
 }
 
 /// Reads an optional field at the end of a frame.
@@ -357,8 +367,11 @@ pub struct Report {
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
     pub usage: Vec<Option<Usage>>,
     /// The values of those `runs` that have some (PROTOCOL I5). Set only together with `usage`.
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
+    #[serde(deserialize_with = "if_present")]
     pub values: Vec<(RunId, Values)>,
+    /// The secrets of those `runs` that have used some. Set only together with `usage`.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
+    pub secrets: Vec<(RunId, Vec<SecretSource>)>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -105,7 +105,7 @@ fn write_run(
         fits(record.ledger_index, "ledger_index")?,
         run.decided_at.map(|at| at.0),
         run.staged_at.map(|at| at.0),
-        encode_parameters(&run.parameters),
+        encode_parameters(run),
         encode_figure(run.cpu_ms),
         encode_figure(run.memory_peak_bytes),
         run.flow.as_deref().map(encode_flow),
@@ -220,6 +220,7 @@ fn read(row: &Row<'_>) -> Result<Run> {
     let reason: Option<String> = row.get(9)?;
     let retry_of: Option<Vec<u8>> = row.get(5)?;
     let skipped_count: Option<i64> = row.get(20)?;
+    let (parameters, secrets) = decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?;
     Ok(Run {
         id,
         job_id: JobId(row.get(1)?),
@@ -244,7 +245,8 @@ fn read(row: &Row<'_>) -> Result<Run> {
         skipped_count: skipped_count.map(unsigned).transpose()?,
         decided_at: row.get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
-        parameters: decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?,
+        parameters,
+        secrets,
         flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.get::<_, Option<Vec<u8>>>(28)?.map(|id| uuid(&id).map(RunId)).transpose()?,

@@ -12,6 +12,7 @@ mod job_form;
 mod jobs;
 mod routes;
 mod runs;
+mod secrets;
 
 use std::path::Path;
 
@@ -51,6 +52,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/repair/forms.rs", 1),
     ("pages/run/mod.rs", 1),
     ("pages/runs/filters.rs", 1),
+    ("pages/secrets.rs", 1),
     ("pages/targets.rs", 3),
     ("pages/why.rs", 1),
     ("sent.rs", 1),
@@ -118,6 +120,7 @@ fn use_every_form(way: Way) {
     jobs::start_with_parameters(&mut user, &api);
     files::import(&mut user);
     flows::locks(&mut user, &api);
+    secrets::secrets(&mut user, &api);
     flows::flows(&mut user, &api);
     flows::repairs(&mut user, &api);
     calendars::calendars(&mut user, &api);

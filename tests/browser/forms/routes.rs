@@ -15,6 +15,8 @@ const ON_PAGES: &[(&[&str], &str, &str)] = &[
     (&["POST /runs/{run}/resume"], "/ui/jobs/", "[value=resume_flow]"),
     (&["POST /runs/{run}/repeat"], "/ui/runs/", "[value=repeat]"),
     (&["POST /runs/{run}/mark-done"], "/ui/runs/", "[value=mark_done]"),
+    (&["PUT /secrets/{path}"], "/ui/secrets", ".primary"),
+    (&["DELETE /secrets/{path}"], "/ui/secrets", ".primary"),
     (&["PUT /locks/{name}"], "/ui/locks", ".primary"),
     (&["DELETE /locks/{name}"], "/ui/locks", "[name=delete]"),
     (&["PUT /calendars/{name}"], "/ui/calendars", "[value=close]"),

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use chrono_flow_model::JobId;
 
 use crate::views::problem::ProblemView;
+use crate::views::warnings::Warnings;
 
 /// Maximum number of jobs in one request.
 pub const BATCH_JOBS_MAX: usize = 500;
@@ -35,4 +36,7 @@ pub struct BatchResult {
     /// The error, as in the body of an error response. null: the job is created.
     #[schemars(with = "Option<Map<String, Value>>")]
     pub error: Option<ProblemView>,
+    /// Only those about unknown secrets.
+    #[serde(flatten)]
+    pub warnings: Warnings,
 }

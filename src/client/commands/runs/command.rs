@@ -79,7 +79,13 @@ fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
             |name: &str| or_empty(run.get(name).map(|value| if is_instant(name) { screen.when_or_text(value) } else { text(value) }));
         let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
         let member: Member = answer.read()?;
-        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow, waits_for).contains(name));
+        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow, waits_for, secrets).contains(name));
+        let source = |it: &Value| match &it["changed_at"] {
+            Value::Null => format!("{} ({})", text(&it["path"]), text(&it["source"])),
+            at => format!("{} (stored {})", text(&it["path"]), screen.when_or_text(at)),
+        };
+        pairs
+            .extend(run.get("secrets").and_then(Value::as_array).map(|all| ("secrets", Vec::from_iter(all.iter().map(source)).join("\n"))));
         let state = or_empty(flow_state(api, &member).map(|state| format!("{state}, ")));
         let (part, run) = (member.part(), member.run);
         let flow =

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
+use crate::api::lookup;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
@@ -18,11 +19,19 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let mut body = request.object().await?;
     // Each job has its own error, so the rest of the body is checked without their fields.
     let items = body.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
-    let jobs = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
+    let jobs: Vec<Map<String, Value>> = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
     json::read::<NewJobs>(body, &context.present())?;
+    let may_name_secrets = jobs.iter().any(|job| job.contains_key("env") || job.contains_key("http"));
+    let warnings = |id| {
+        may_name_secrets
+            .then(|| context.engine.job(id))
+            .into_iter()
+            .flatten()
+            .flat_map(|job| lookup::warnings::of_secrets(&context, &job.spec))
+    };
     let result = |created: Result<JobId, Problem>| match created {
-        Ok(id) => BatchResult { id: Some(id), error: None },
-        Err(problem) => BatchResult { id: None, error: Some(problem.view()) },
+        Ok(id) => BatchResult { id: Some(id), error: None, warnings: warnings(id).collect() },
+        Err(problem) => BatchResult { id: None, error: Some(problem.view()), warnings: Default::default() },
     };
     let results = create_all(&context, jobs, request.key()?).await?.into_iter().map(result).collect();
     reply::json(StatusCode::OK, &BatchResults { results })

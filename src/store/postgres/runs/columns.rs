@@ -134,7 +134,7 @@ impl<'a> Columns<'a> {
         self.ledger_index.push(row.ledger_index);
         put(&mut self.decided_at, place, run.decided_at.map(|at| at.0));
         put(&mut self.staged_at, place, run.staged_at.map(|at| at.0));
-        put(&mut self.parameters, place, encode_parameters(&run.parameters));
+        put(&mut self.parameters, place, encode_parameters(run));
         put(&mut self.cpu_ms, place, encode_figure(run.cpu_ms));
         put(&mut self.memory_peak_bytes, place, encode_figure(run.memory_peak_bytes));
         put(&mut self.flow, place, run.flow.as_deref().map(encode_flow));

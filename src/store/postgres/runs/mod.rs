@@ -301,6 +301,7 @@ fn read(row: &Row) -> Outcome<Run> {
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
     let reason: Option<&str> = row.try_get(9)?;
     let attempt: i64 = row.try_get(7)?;
+    let (parameters, secrets) = decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?;
     Ok(Run {
         id,
         job_id: JobId(row.try_get(1)?),
@@ -325,7 +326,8 @@ fn read(row: &Row) -> Outcome<Run> {
         skipped_count: row.try_get::<_, Option<i64>>(20)?.map(unsigned).transpose()?,
         decided_at: row.try_get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
-        parameters: decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?,
+        parameters,
+        secrets,
         flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.try_get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.try_get::<_, Option<Uuid>>(28)?.map(RunId),
