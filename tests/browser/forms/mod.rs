@@ -47,6 +47,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/locks.rs", 1),
+    ("pages/policy.rs", 1),
     ("pages/repair/cells.rs", 1),
     ("pages/repair/choice.rs", 1),
     ("pages/repair/forms.rs", 1),
