@@ -62,11 +62,10 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
                 div.notice.failed role="alert" {
                     (icon("failed"))
                     p {
-                        "Nothing was started. Correct"
-                        @for (count, (index, it)) in job.spec.declared().iter().enumerate().filter(|(_, it)| page.mistakes.contains_key(it.name)).enumerate() {
-                            @if count > 0 { "," } " " a href={ "#value-" (index) } { code { (it.name) } }
+                        "Nothing was started."
+                        @for (index, parameter) in job.spec.declared().iter().enumerate() {
+                            @if let Some(mistake) = page.mistakes.get(parameter.name) { br; a href={ "#value-" (index) } { (prose(mistake)) } }
                         }
-                        "."
                     }
                 }
             }
