@@ -10,7 +10,7 @@ use std::rc::Rc;
 use rustix::thread::{CapabilitySet, capabilities};
 
 use chrono_flow_model::JobSpec;
-use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::rights::accounts::ruling_folder;
 
 /// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);
@@ -24,6 +24,11 @@ const NEEDED: CapabilitySet = CapabilitySet::SETUID.union(CapabilitySet::SETGID)
 /// Whether this process can start and stop commands as other users.
 pub fn can_become_others() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(NEEDED))
+}
+
+/// The name of the user of this process. Empty if it has none.
+pub fn own_name() -> String {
+    User::with_id(rustix::process::geteuid().as_raw()).map_or_else(String::new, |own| own.name)
 }
 
 /// A user of this machine.
@@ -120,8 +125,7 @@ impl Users {
     /// Looks up the users in the rules.
     pub fn of(rules: &[RunAs]) -> Result<Users, String> {
         let rule = |(folder, user): &RunAs| Ok((folder.clone(), Rc::new(User::named(user)?)));
-        let own = User::with_id(rustix::process::geteuid().as_raw()).map_or_else(String::new, |own| own.name);
-        Ok(Users { own, can_change: can_become_others(), rules: rules.iter().map(rule).collect::<Result<_, String>>()? })
+        Ok(Users { own: own_name(), can_change: can_become_others(), rules: rules.iter().map(rule).collect::<Result<_, String>>()? })
     }
 
     pub fn all(&self) -> impl Iterator<Item = &User> {
@@ -145,8 +149,7 @@ impl Users {
                 _ => Ok(None),
             };
         }
-        let folder = self.rules.iter().map(|(folder, _)| folder).filter(|folder| folder.is_empty() || lies_in(&job.name, folder));
-        let Some(folder) = folder.max_by_key(|folder| folder.len()) else {
+        let Some(folder) = ruling_folder(&self.rules, &job.name) else {
             return Err("this worker runs no jobs of this folder. To allow them, add the folder to --run-as of the worker".to_owned());
         };
         let mut allowed = self.rules.iter().filter(|(of, _)| of == folder).map(|(_, user)| user);

@@ -95,7 +95,9 @@ fn is_owed_parts(ledger: &Ledger, session: &Arc<Session>) -> bool {
 }
 
 fn would_get_part(ledger: &Ledger, job: &JobSpec, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
-    selects(&job.worker_selector, worker, labels) && ledger.invited_worker(worker).is_none_or(|invited| invited.limits.allow(&job.name))
+    selects(&job.worker_selector, worker, labels)
+        && ledger.allows_worker(&job.name, worker)
+        && ledger.invited_worker(worker).is_none_or(|invited| invited.limits.allow(&job.name))
 }
 
 pub fn is_given_up(ledger: &Ledger, worker: &str) -> bool {

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
 use chrono_flow_model::jobs::folder::top_of;
@@ -131,7 +132,7 @@ impl Core {
             not_started: BTreeMap::new(),
             leads_since: None,
         };
-        core.look_at_all_runs(ledger);
+        core.look_at_runs(ledger, ledger.open_runs());
         core.rulings.extend(ledger.waiting().map(|fire| fire.job));
         core
     }
@@ -156,8 +157,11 @@ impl Core {
             match *effect {
                 Effect::Job(id) => {
                     self.parsed.forget(id);
-                    // The new revision says whether they must pass the gate.
-                    ledger.open_runs_of(id).filter(|run| run.assigned.is_none()).for_each(|run| self.look_at_run(ledger, run.id));
+                    // The new revision says whether they must pass the gate, and which policies apply.
+                    self.look_at_runs(
+                        ledger,
+                        ledger.open_runs_of(id).filter(|run| run.assigned.is_none() || ledger.is_at_forbidden_worker(run)),
+                    );
                 }
                 Effect::Run(id) => self.look_at_run(ledger, id),
                 Effect::Waiting(id) => {
@@ -167,7 +171,7 @@ impl Core {
                         self.gate.look_again();
                     }
                 }
-                Effect::Policy => self.look_at_all_runs(ledger),
+                Effect::Policy => self.look_at_runs(ledger, ledger.open_runs()),
                 Effect::Decided(..) | Effect::Session(_) | Effect::Unrecorded | Effect::Calendar => {}
             }
         }
@@ -194,10 +198,11 @@ impl Core {
     }
 
     /// Also asks back the runs that were assigned before a policy changed. Workers keep those that have started.
-    fn look_at_all_runs(&mut self, ledger: &Ledger) {
-        for run in ledger.open_runs() {
+    fn look_at_runs<'a>(&mut self, ledger: &Ledger, runs: impl Iterator<Item = &'a Arc<OpenRun>>) {
+        let has_policies = ledger.policies().next().is_some();
+        for run in runs {
             self.look_at_run(ledger, run.id);
-            if ledger.is_against_policy(run) {
+            if has_policies && ledger.is_against_policy(run) {
                 self.staging.ask_back(run.id);
             }
         }

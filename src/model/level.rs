@@ -20,6 +20,8 @@ pub const CALENDARS: u32 = 6;
 pub const OCCURRENCES: u32 = 7;
 /// The level from which invitations say how long their workers stay, and the ledger groups its messages about the cluster.
 pub const STAYS: u32 = 7;
+/// The level of policies, reserves, stored secrets, rules for parameters, owners and runners.
+pub const TEAMS: u32 = 7;
 /// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
 pub const LARGE_CLUSTERS: u32 = 6;
 

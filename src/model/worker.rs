@@ -227,6 +227,11 @@ pub fn selects(selector: &BTreeMap<String, String>, worker: &WorkerId, labels: &
     selector.iter().all(|(name, value)| label_of(name, worker, labels) == Some(value))
 }
 
+/// A selector as people write it.
+pub fn selector_text(selector: &BTreeMap<String, String>) -> String {
+    Vec::from_iter(selector.iter().map(|(name, value)| format!("{name}={value}"))).join(", ")
+}
+
 pub fn label_of<'a>(name: &str, worker: &'a WorkerId, labels: &'a BTreeMap<String, String>) -> Option<&'a String> {
     labels.get(name).or((name == NAME_LABEL).then_some(&worker.0))
 }

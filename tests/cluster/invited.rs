@@ -276,6 +276,7 @@ fn a_hostile_worker_cannot_impersonate_others_or_exceed_its_invitation() {
                 journal_is_whole: true,
                 strangers: Vec::new(),
                 keeping: None,
+                accounts: None,
             };
             change(&mut request);
             let asked = client.open_session(within(Duration::from_secs(30)), request);

@@ -211,6 +211,7 @@ fn request(previous: Option<SessionId>, ahead_ms: i64) -> OpenSession {
         journal_is_whole: true,
         strangers: Vec::new(),
         keeping: None,
+        accounts: None,
     }
 }
 

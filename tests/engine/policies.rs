@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use chrono_flow_engine::gate::wait_of;
 use chrono_flow_ledger::{Command, FlowCommand, Request};
-use chrono_flow_model::settings::{ACCOUNTS, INVITATION, POLICY, WORKER_LABELS};
+use chrono_flow_model::settings::{ACCOUNTS, INVITATION, LOCK, POLICY, WORKER_LABELS};
 use chrono_flow_model::{Accounts, Event, Invitation, JobId, Run, RunId, RunState, UnixMs, WorkerId, WorkerLimits};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -164,6 +164,17 @@ fn a_fire_without_a_place_follows_catch_up_and_names_the_limit() {
     put(&mut world, POLICY.name, "a", &json!({}));
     world.run_to(DAY + 62_000);
     assert_eq!(commands(&world, "a/patient").len(), 1);
+}
+
+#[test]
+fn a_run_that_needs_a_lock_and_a_place_is_not_overtaken_at_both_in_turn() {
+    let mut world = world(json!({"runs_max": 1}));
+    put(&mut world, LOCK.name, "db", &json!({"max": 1}));
+    add(&mut world, json!({"name": "a/plain", "fan_out": {"shards": 20}}), Habit { lasts_ms: 2_000, ..GOOD });
+    add(&mut world, json!({"name": "b/locker", "fan_out": {"shards": 20}, "locks": ["db"]}), Habit { lasts_ms: 3_100, ..GOOD });
+    add(&mut world, json!({"name": "a/urgent", "schedule": "11 0 0 * * *", "locks": ["db"], "priority": 9}), GOOD);
+    world.run_to(DAY + 15_000);
+    assert_eq!(commands(&world, "a/urgent").len(), 1);
 }
 
 #[test]

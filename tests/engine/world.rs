@@ -218,7 +218,7 @@ impl World {
                 },
             )
         };
-        Fleet::new(self.ledger.sessions().map(health).collect())
+        Fleet { roster: self.ledger.roster(), ..Fleet::new(self.ledger.sessions().map(health).collect()) }
     }
 
     // ---- time

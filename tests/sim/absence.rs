@@ -49,7 +49,14 @@ impl Sim {
     /// Stores what the ledger has of a worker that has joined by an invitation. Simulated workers have no certificates to join with.
     pub fn give_stay(&mut self, worker: &str, stay: Stay) -> Option<()> {
         let limits = WorkerLimits { folders: Vec::new(), labels: [("name".into(), worker.into())].into() };
-        let invited = InvitedWorker { key: Some("00".into()), limits, invitation: "00".into(), joined_at: self.now(), stay: Some(stay) };
+        let invited = InvitedWorker {
+            key: Some("00".into()),
+            limits,
+            invitation: "00".into(),
+            joined_at: self.now(),
+            stay: Some(stay),
+            chose_name: false,
+        };
         let request = Request { id: Uuid::from_u128(self.now_ms.into()), is_named: false };
         let entry = encode_entry(&[Command::put(request, INVITED_WORKER, worker, Some(&invited)).unwrap()]);
         let leader = self.leader()?;

@@ -249,7 +249,7 @@ impl Life {
             Message::Frame { bytes, .. } => drop(self.node.receive(bytes)),
             Message::Ask { call, ask } => self.tasks.spawn(async move {
                 let told = match ask {
-                    Ask::Open(request) => Told::Opened(engine.open_session(request).await),
+                    Ask::Open(request) => Told::Opened(engine.open_session(*request).await),
                     Ask::Beat(heartbeat) => Told::Granted(engine.heartbeat(heartbeat).await),
                     Ask::Report(report) => Told::Reported(engine.report(report).await),
                     Ask::Close(request) => Told::Closed(engine.close_session(request).await),

@@ -185,7 +185,7 @@ caught! {
     k6_deadline_ignores_open DeadlineIgnoresOpen by NotDoneIsTold within (30 to 57) in promises;
     k6_deadline_stays DeadlineStays by OneAnswer within (30 to 57) in promises;
     l1_trusts_own_labels TrustsOwnLabels by PolicyHolds within (300_000 to 300_015) in promises;
-    l2_parts_are_free PartsAreFree by PolicyHolds within (300_000 to 300_015) in promises;
+    l2_parts_are_free PartsAreFree by PolicyHolds within (300_014 to 300_060) in promises;
     l3_no_turns NoTurns by NobodyStarves within 1 in flood;
     l4_secrets_follow_rename SecretsFollowRename by OnlyOwnSecrets within 6 in secrets;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;

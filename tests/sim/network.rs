@@ -20,7 +20,7 @@ pub enum Place {
 
 /// A call from a worker to a controller.
 pub enum Ask {
-    Open(OpenSession),
+    Open(Box<OpenSession>),
     Beat(Heartbeat),
     Report(Report),
     Close(CloseSession),

@@ -69,7 +69,9 @@ impl Link for SimLink {
     }
 
     async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Missed> {
-        let Told::Opened(answer) = self.call(OPEN_DEADLINE, Ask::Open(request)).await? else { panic!("an answer to something else") };
+        let Told::Opened(answer) = self.call(OPEN_DEADLINE, Ask::Open(Box::new(request))).await? else {
+            panic!("an answer to something else")
+        };
         answer.map_err(Missed::Refused)
     }
 

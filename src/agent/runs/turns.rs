@@ -112,7 +112,7 @@ impl Turns {
         let own = (self.next_of(first.team, now_us).unwrap_or(first), self.is_starved(first.team, now_us));
         let best = claims.chain([own]).min_by_key(|(place, is_starved)| {
             let last_turn = self.contest.served.get(&place.team).map(|served| served.ticket);
-            (!is_starved, slots.get(&place.team), last_turn, *place)
+            (!is_starved, slots.get(&place.team).filter(|_| !is_starved), last_turn, *place)
         });
         let (place, is_starved) = best.unwrap_or(own);
         self.contest.have_starved.extend(is_starved.then_some(place.team));

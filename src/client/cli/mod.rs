@@ -2,7 +2,7 @@
 //!
 //! - `calendars`, `cluster`, `flows`, `rights`, `runs` and `service` have some of them, and `job_flags` the fields of a job.
 //! - `values`: the parsers of their values.
-//! `secrets` has the arguments of `secret`.
+//! - `secrets` has the arguments of `secret`.
 
 mod calendars;
 mod cluster;

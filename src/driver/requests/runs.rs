@@ -122,9 +122,8 @@ impl EngineHandle {
         }
         let EngineState { volatile, clock, .. } = &*self.inner;
         let now = clock.wall();
-        let for_upgrade =
-            || gate::wait_for_upgrade(ledger, run.id, now).filter(|_| !volatile.workers.below(ledger, OCCURRENCES).is_empty());
-        let wait = gate::wait_of(ledger, run.id, now).or_else(for_upgrade);
+        let for_upgrade = gate::wait_for_upgrade(ledger, run.id, now).filter(|_| !volatile.workers.below(ledger, OCCURRENCES).is_empty());
+        let wait = for_upgrade.or_else(|| gate::wait_of(ledger, run.id, now));
         let run = Run { error: wait.as_ref().map(gate::clause).or(run.error), waits_for: wait.map(Box::new), ..run };
         let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
         volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))

@@ -41,7 +41,7 @@ const HAND_OVER_AGAIN_MS: i64 = 2_000;
 const PROPOSE_AGAIN_MS: i64 = 20;
 /// How often to forget runs that are no longer open. A run can end in the ledger before its start is reported here.
 const SWEEP_EVERY_MS: i64 = 60_000;
-/// How many runs may wait for a worker. Beyond that, manual runs are refused.
+/// How many runs may wait for a worker. Beyond that, manual runs of their jobs are refused.
 const UNASSIGNED_MAX: usize = 10_000;
 /// Maximum size of unrecorded changes. They are part of each snapshot of the ledger.
 pub const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -234,8 +234,9 @@ impl Turns {
     fn refuses(&self, command: &Command) -> Option<EngineError> {
         match command {
             Command::Trigger { .. } if self.ledger.on_hold_since().is_some() => Some(EngineError::Conflict(ON_HOLD.into())),
-            Command::Trigger { .. } if self.licence.is_some() && self.core.unassigned_len() >= UNASSIGNED_MAX => {
-                Some(EngineError::Busy(format!("{UNASSIGNED_MAX} runs are already waiting for a worker")))
+            Command::Trigger { job, .. } if self.licence.is_some() && self.core.unassigned_len() >= UNASSIGNED_MAX => {
+                let is_among_them = self.ledger.open_runs_of(*job).any(|run| run.assigned.is_none());
+                is_among_them.then(|| EngineError::Busy(format!("{UNASSIGNED_MAX} runs are already waiting for a worker")))
             }
             // The import would undo a deletion.
             Command::Put { .. } if self.volatile.database.has_settings_for(&self.ledger) => Some(EngineError::NoLeader(IMPORTING.into())),

@@ -16,6 +16,8 @@ const AHEAD_MS_MAX: i64 = 60_000;
 pub struct Waited {
     excused: Excused,
     phase: Phase,
+    /// The first look at which only `runs_max` held it back.
+    placeless_since: Option<UnixMs>,
 }
 
 /// The part of the wait that does not count for `wait_max_s`.
@@ -64,6 +66,11 @@ impl Waited {
     /// No worker could take the run. That time does not count for `wait_max_s`, or the run would be skipped when one returns.
     pub fn lack_worker(&mut self) {
         self.excused = Excused::UntilNextLook;
+    }
+
+    /// The folder has no place for the run. Returns for how many milliseconds that has been so.
+    pub fn lack_place(&mut self, now: UnixMs) -> i64 {
+        now.since(*self.placeless_since.insert(self.placeless_since.map_or(now, |since| since.min(now))))
     }
 
     pub fn reaches_wait_max(&mut self, ledger: &Ledger, run: &OpenRun, ties: &Ties, now: UnixMs) -> bool {

@@ -126,12 +126,12 @@ impl<'a> Pass<'a> {
         let Some(demand) = self.demand(run) else { return Break(Ruling::Wait) };
         // Without locks, a full folder spares the look at the workers. With them, their limits come first.
         if demand.locks.is_empty() {
-            self.check_share(run, waited, &demand.spec)?;
+            self.check_share(run, waited, &demand)?;
         }
         let supply = self.supply(&demand);
         self.check_forgotten_worker(run, supply)?;
         self.check_locks(run, waited, &demand, supply)?;
-        self.check_share(run, waited, &demand.spec)?;
+        self.check_share(run, waited, &demand)?;
         self.check_deadline(run, waited, &demand, supply)?;
         Continue((demand, supply))
     }
@@ -224,8 +224,9 @@ impl<'a> Pass<'a> {
     }
 
     /// A fire waits for a place in its folder as it would for a slot. Work that has begun, or that a person has asked for, waits longer.
-    fn check_share(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec) -> Check {
+    fn check_share(&mut self, run: &OpenRun, waited: &mut Waited, demand: &Demand) -> Check {
         let Pass { ledger, now, .. } = *self;
+        let spec = &demand.spec;
         let Some(full) = self.shares.full(ledger, run, now) else { return Continue(()) };
         let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / 1000, full.text(ledger))));
         if run.trigger == Trigger::Schedule {
@@ -237,9 +238,9 @@ impl<'a> Pass<'a> {
             waited.excuse();
             // Their groups limit their number.
             if ledger.is_part(run.id) || ledger.backfill_of(run.id).is_some() || ledger.is_final_run(run.id) {
-                return Break(Ruling::Wait);
+                return Break(self.keep_place(run, demand));
             }
-            let waited_ms = now.since(ledger.waits_since(run));
+            let waited_ms = waited.lack_place(now);
             if waited_ms > MANUAL_WAIT_MS.max(i64::from(spec.catch_up_window_s) * 1000) {
                 return missed(waited_ms);
             }
@@ -250,7 +251,7 @@ impl<'a> Pass<'a> {
                 format!("`queue_max` runs of the job were already waiting for {}", full.text(ledger)),
             ));
         }
-        Break(Ruling::Wait)
+        Break(self.keep_place(run, demand))
     }
 
     /// A run that has waited too long for a worker is skipped.
@@ -309,7 +310,7 @@ impl<'a> Pass<'a> {
         Some(session)
     }
 
-    /// The only worker with room in its locks may not have been heard yet. A backfill gives way, because it may wait for a slot for long.
+    /// A run stays first at its locks while it lacks a worker or a place. A backfill gives way, because it may wait for long.
     fn keep_place(&mut self, run: &OpenRun, demand: &Demand) -> Ruling {
         if !demand.locks.is_empty() && self.ledger.backfill_of(run.id).is_none() {
             self.reserve(demand);

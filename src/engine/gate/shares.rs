@@ -48,7 +48,7 @@ impl Full<'_> {
         }
         if let Some(worker) = ledger.holders_of_places(folder).find(|run| ledger.is_unreachable(run)).and_then(|run| ledger.worker_of(run))
         {
-            text += &format!(" (the worker {worker} has such a run, and does not respond)");
+            text += &format!(" (the silent worker {worker} holds places until it returns, an admin forgets it, or `lost_after_s` ends)");
         }
         text
     }

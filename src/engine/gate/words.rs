@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{JobId, Lock, LockInfo, LockUser, Per, RunId, Trigger, UnixMs, Verdict, Wait, WaitKind};
+use chrono_flow_model::{JobId, JobSpec, Lock, LockInfo, LockUser, Per, RunId, Trigger, UnixMs, Verdict, Wait, WaitKind};
 
 use super::gaps::{fire_in_the_way, last_places};
 use super::parallel::{is_behind_parts, room_for_parts};
@@ -58,10 +58,13 @@ pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
     if ledger.is_gated(run) { Some(awaited(ledger, run, now)) } else { for_policy(ledger, run, now) }
 }
 
-/// The wait of a due run that does not pass the gate, if older workers can't take it.
+/// The wait of a due run that needs only a worker, if older workers can't take it.
 pub fn wait_for_upgrade(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
-    let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_gated(run))?;
-    new_feature(ledger, run).map(|_| for_worker(ledger, run))
+    let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id))?;
+    let feature = new_feature(ledger, run)?;
+    let usual = wait_of(ledger, run.id, now).unwrap_or_else(|| for_worker(ledger, run));
+    let is_for_worker = matches!(usual.kind, WaitKind::Worker | WaitKind::OwnWorker | WaitKind::Turn);
+    is_for_worker.then(|| Wait { text: format!("{}, and {feature}", usual.text), ..usual })
 }
 
 /// A clause such as "it waits for the lock `db`, held by `backup`".
@@ -150,23 +153,29 @@ fn for_policy(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
         return Some(wait(WaitKind::Policy, full.text(ledger)));
     }
     let job = ledger.job(run.job)?.spec;
-    let Some(worker) = ledger.only_worker(run) else { return lacking_worker(ledger, &job) };
+    let Some(worker) = ledger.only_worker(run) else { return lacking_worker(ledger, &job).or_else(|| for_end_of_drain(ledger, &job)) };
     let text = format!("the worker {worker}, which is not one of the `workers` in the policy of the job's folder");
     (!ledger.allows_worker(&job.name, worker)).then(|| wait(WaitKind::Policy, text))
 }
 
+fn for_end_of_drain(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
+    let (folder, _) = ledger.policies_of(&job.name).find(|(_, policy)| !policy.workers.is_empty())?;
+    let mut allowed = ledger.sessions().filter(|it| ledger.allows_worker(&job.name, &it.worker) && ledger.matches(job, it)).peekable();
+    let text = format!("a worker that the policy of `{folder}` allows, and that is not drained");
+    (allowed.peek().is_some() && allowed.all(|it| ledger.is_drained(&it.worker))).then(|| wait(WaitKind::Policy, text))
+}
+
 fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
-    let version = new_feature(ledger, run).map(|it| format!(", and {it}")).unwrap_or_default();
     match ledger.only_worker(run) {
         Some(worker) if ledger.pinned_to(run).is_some() => {
             let drain = if ledger.is_drained(worker) { ", which is drained" } else { "" };
             wait(WaitKind::OwnWorker, format!("the worker {worker} (`same_worker`){drain}"))
         }
-        Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}{version}")),
+        Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}")),
         None if ledger.backfill_of(run.id).is_some() => {
             wait(WaitKind::Worker, "a slot that live runs don't need while it runs, at a matching worker of this version")
         }
-        None => wait(WaitKind::Worker, format!("a worker{version}")),
+        None => wait(WaitKind::Worker, "a worker"),
     }
 }
 

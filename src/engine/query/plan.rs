@@ -98,14 +98,18 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
     let enabled = || ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled);
     let fires_max = (FIRES_MAX / enabled().count().max(1)).clamp(MINUTES, 86_400);
     let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
+    let sessions = BTreeMap::from_iter(ledger.sessions().map(|session| (&session.worker, session)));
     let slots = |job: &Job| -> u32 {
+        let suits = ledger.suits(&job.spec);
         ready()
             .filter(|worker| worker.matches(&job.spec) && invitation::allow(&worker.folders, &job.spec.name))
+            .filter(|worker| sessions.get(&worker.id).is_none_or(|session| suits(session)))
             .map(|worker| worker.slots)
             .sum()
     };
-    let folders: BTreeSet<&str> = ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).collect();
-    // By labels, and by the innermost folder that a worker was invited for. Both together decide which workers may run a job.
+    let folders: BTreeSet<&str> =
+        ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).chain(ledger.folders_with_own_workers()).collect();
+    // By labels, and by the innermost folder that has workers of its own. Both together decide which workers may run a job.
     let mut groups: HashMap<(BTreeMap<String, String>, Option<String>), Group> = HashMap::new();
     let mut all = Load::new();
     for packed in enabled() {

@@ -40,7 +40,9 @@ pub struct Facts {
     pub occurrences: Vec<Occurrence>,
     /// The flow of the instant, as the caller may see it.
     pub flow: Option<Flow>,
-    /// That of the last backfill for the instant.
+    /// The first part of the job in that flow that is queued.
+    pub queued_part: Option<Run>,
+    /// The flow of the last backfill for the instant.
     pub backfilled_flow: Option<Flow>,
     /// The last flow of a root before the instant.
     pub earlier_flow: Option<Flow>,

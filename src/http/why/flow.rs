@@ -55,7 +55,7 @@ fn explain_parts(explanation: &mut Explanation, parts: &[Part]) {
 fn kind_of(part: &Part) -> (&'static str, Option<&'static str>) {
     let Some(state) = part.state else { return ("wait for their turn", None) };
     match (state, part.reason) {
-        (RunState::Queued, _) => ("wait for a lock, a worker, a retry or an earlier run", None),
+        (RunState::Queued, _) => ("are queued", None),
         (RunState::Staged | RunState::Running, _) => ("are starting or running", None),
         (RunState::Unreachable, _) => ("are on a silent worker", Some("To see the silent workers: `chrono-flow worker list`.")),
         (RunState::Succeeded, _) => ("succeeded", None),

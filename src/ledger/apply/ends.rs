@@ -101,6 +101,7 @@ impl Ledger {
             (None, Some(reason)) => self.end(turn, run, &Outcome::unstarted(RunState::Skipped, Some(reason), at)),
             (None, None) => {
                 self.flows.free_locks(run);
+                self.free_place(run);
                 self.change_run(turn, run.id, |run| run.assigned = None);
                 // The run of a backfill now gives way to the fires that have waited for it (PROTOCOL J5).
                 turn.touch(Effect::Waiting(run.job));

@@ -1,7 +1,7 @@
 //! The commands of the ledger, their replies, and their effects.
 //!
 //! - `request`: its id, and its refusals. `occurrences`: the commands of level 7. `skip`: fires that don't run.
-//! `secrets` has the commands for stored secrets.
+//! - `secrets` has the commands for stored secrets.
 
 mod occurrences;
 mod request;

@@ -104,6 +104,9 @@ pub struct InvitedWorker {
     /// Copied from the invitation, from level 7 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stay: Option<Stay>,
+    /// Its invitation was for many names. Written from level 7 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub chose_name: bool,
 }
 
 /// The reason why an invitation is refused.

@@ -21,6 +21,8 @@ pub enum WaitKind {
     OwnWorker,
     /// Any worker.
     Worker,
+    /// The policy of a folder: a place within its `runs_max`, or one of its `workers`.
+    Policy,
 }
 
 /// The wait of a queued run.

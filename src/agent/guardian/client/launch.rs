@@ -70,6 +70,7 @@ pub enum GuardianError {
 
 /// A guardian that is started, but has no data directory yet. Dropping it ends the process.
 pub struct Waiting {
+    pub(crate) run_as: Vec<RunAs>,
     exe: PathBuf,
     link: OwnedFd,
     child: Child,
@@ -92,7 +93,7 @@ impl Guardian {
     /// Like [`Guardian::start`], with a choice whether setuid programs work.
     pub fn start_with(exe: &Path, run_as: &[RunAs], setuid: Setuid) -> Result<Waiting, GuardianError> {
         let (child, link) = start(exe, run_as, setuid).map_err(|source| GuardianError::Start { exe: exe.to_owned(), source })?;
-        Ok(Waiting { exe: exe.to_owned(), link, child })
+        Ok(Waiting { run_as: run_as.to_vec(), exe: exe.to_owned(), link, child })
     }
 
     /// Starts the guardian, and blocks until it is ready: until all processes of an older guardian of this data directory have ended, up to
@@ -114,7 +115,7 @@ impl Waiting {
     }
 
     fn begin_within(self, data_dir: &Path, wait_max: Duration) -> Result<Launched, GuardianError> {
-        let Waiting { exe, link, child } = self;
+        let Waiting { exe, link, child, .. } = self;
         let start_error = |source| GuardianError::Start { exe: exe.clone(), source };
         let lock = data_dir.join(LOCK_FILE);
         let file = privacy::open_file(&lock).map_err(|source| GuardianError::Lock { lock: lock.clone(), source })?;

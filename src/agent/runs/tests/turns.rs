@@ -80,3 +80,10 @@ fn priority_counts_again_after_the_worker_has_had_a_slot_to_spare() {
     let floods = [0, 20_000].map(|due_ms| Load { runs: 5, due_ms, ..FLOOD });
     assert_eq!(starts(1, [floods[0], TICK, floods[1], Load { due_ms: 20_000, ..TICK }])[3], [23_000]);
 }
+
+#[test]
+fn a_long_command_does_not_cost_its_folder_the_turn() {
+    let slow = Load { lasts_ms: 10_000, ..FLOOD };
+    let long = Load { priority: 9, lasts_ms: 99_000, ..TICK };
+    assert_eq!(starts(2, [long, slow, Load { job: "c/bulk", ..slow }, TICK])[3], [20_000]);
+}

@@ -16,17 +16,21 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     let jobs: BTreeSet<JobId> = waiting.iter().map(|run| run.job).collect();
     let held = waiting.iter().filter(|run| ledger.pinned_to(run).is_some_and(|worker| ledger.is_drained(worker)));
     let held = BTreeSet::from_iter(held.map(|run| run.job));
-    let connected = BTreeSet::from_iter(ledger.sessions().take_while(|_| !jobs.is_empty()).map(|session| &session.worker));
-    let is_unmatched = |job: &Job| held.contains(&job.id) || ledger.workers_for(&job.spec).iter().all(|worker| !connected.contains(worker));
+    let is_unmatched = |job: &Job| {
+        let suits = ledger.suits(&job.spec);
+        held.contains(&job.id) || !ledger.sessions().any(|session| ledger.matches(&job.spec, session) && suits(session))
+    };
     let unmatched = jobs.iter().filter_map(|job| ledger.job(*job)).filter(is_unmatched);
     let names = Vec::from_iter(unmatched.map(|job| job.spec.name.to_string()));
     // `no_worker` stands for all jobs.
-    if names.is_empty() || connected.is_empty() {
+    if names.is_empty() || ledger.sessions().next().is_none() {
         return None;
     }
     let lead = "no connected worker matches some jobs that are due";
     let found = trouble("no_matching_worker", &format!("{lead}: {}", some_names(&names)))
         .means("Their runs wait, as long as `catch_up` allows. Then they are skipped.")
-        .advise("Start a worker with the labels of their `worker_selector`, or change that. With `same_worker`, end the drain.");
+        .advise(
+            "Start a worker with the labels of their `worker_selector` and policy, or change those. With `same_worker`, end the drain.",
+        );
     Some(found.concerns(lead, names))
 }

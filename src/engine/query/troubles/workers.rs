@@ -25,7 +25,10 @@ pub(super) fn workers(facts: &Facts) -> Vec<Trouble> {
 fn away(id: &WorkerId) -> Trouble {
     trouble("worker_away", &format!("worker {id} does not respond"))
         .about(id)
-        .means("The state of its runs is unknown. Jobs without overlap wait for them. Other jobs run on other workers.")
+        .means(
+            "The state of its runs is unknown. Jobs without overlap wait for them, and they keep their locks and \
+             their places in `runs_max`. Other jobs run on other workers.",
+        )
         .advise_command(
             "Start it again, with its data directory. If its machine is gone for good",
             &format!("worker forget {}", operand(&id.0)),

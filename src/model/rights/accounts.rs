@@ -1,31 +1,8 @@
-//! The limits that an admin sets for a folder, and the users that the owner of a worker gives to folders. Pure.
+//! The users that the owner of a worker gives to folders. Pure.
 
-use std::collections::BTreeMap;
-
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::folder::lies_in;
-use crate::limits;
-
-/// The limits of a folder and its subfolders. Only admins set them. If several folders of a job have a policy, all of them apply.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct Policy {
-    /// Jobs run only on workers with these labels. Only names and labels that an admin has granted count.
-    #[schemars(schema_with = "crate::jobs::spec::labels")]
-    pub workers: BTreeMap<String, String>,
-    /// How many runs may be at workers at once. null: no limit.
-    #[schemars(range(min = 1))]
-    pub runs_max: Option<u32>,
-    /// How many jobs the folder may have. null: no limit.
-    pub jobs_max: Option<u32>,
-    /// How many timers the folder may have. null: no limit.
-    pub timers_max: Option<u32>,
-    /// The highest `priority` of a job. null: no limit.
-    #[schemars(range(min = 0, max = limits::PRIORITY_MAX))]
-    pub priority_max: Option<i32>,
-}
 
 /// The users that a worker runs commands as. A format.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
