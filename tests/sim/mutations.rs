@@ -160,8 +160,8 @@ caught! {
     i8_needs_any_age NeedsAnyAge by NeedsAreMet within 12 in flows;
     i9_resumes_everything ResumesEverything by ResumeKeepsSuccesses within 12 in flows;
     i10_final_step_too_early FinalStepTooEarly by DoneOnce | GreenMeansDone within (35 to 57) in promises;
-    i10_keeps_final_step KeepsFinalStep by GreenMeansDone within (200_000 to 200_300) in promises;
-    i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay within (200_000 to 200_300) in promises;
+    i10_keeps_final_step KeepsFinalStep by GreenMeansDone within (200_040 to 200_300) in promises;
+    i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay within (200_044 to 200_300) in promises;
     i12_steps_scatter StepsScatter by GreenMeansDone within (30 to 57) in promises;
     j1_calendar_changes_at_once CalendarChangesAtOnce by NoFireInThePast within 6 in calendars;
     j1_calendar_leaves_timers CalendarLeavesTimers by MovesBackInTime | MovesOnce within 6 in calendars;

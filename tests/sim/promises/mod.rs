@@ -104,7 +104,9 @@ fn the_four_promises_hold_where_all_features_meet() {
     const SEEDS: u64 = 60;
     let mut coverage = Coverage::default();
     let mut failed = Vec::new();
-    for seed in seeds(SEEDS) {
+    let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
+    let with_policies = (policies::FROM_SEED..).take(if is_whole { 16 } else { 0 });
+    for seed in seeds(SEEDS).chain(with_policies) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),
@@ -113,18 +115,12 @@ fn the_four_promises_hold_where_all_features_meet() {
     println!("{}", coverage.report());
     assert!(failed.is_empty(), "repeat each with CHRONO_FLOW_SEED: {failed:?}");
     let missing = coverage.missing();
-    assert!(seeds(SEEDS).count() < SEEDS as usize || missing.is_empty(), "add these to the workload, or give a reason: {missing:?}");
+    assert!(!is_whole || missing.is_empty(), "add these to the workload, or give a reason: {missing:?}");
 }
 
 #[test]
 fn the_four_promises_hold_with_permanent_and_temporary_workers() {
     assert_eq!(Vec::from_iter((STAYS_FROM..STAYS_FROM + 20).filter(|seed| catch_unwind(|| live(*seed)).is_err())), [0; 0]);
-}
-
-#[test]
-fn the_four_promises_hold_under_policies() {
-    let seeds = policies::FROM_SEED..policies::FROM_SEED + 16;
-    assert_eq!(Vec::from_iter(seeds.filter(|seed| catch_unwind(|| live(*seed)).is_err())), [0; 0]);
 }
 
 #[test]
