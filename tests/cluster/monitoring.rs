@@ -145,6 +145,7 @@ fn metrics_of_the_leader_are_valid_and_include_all_names_in_alerts_dashboard_and
     let run = api.run_now(&job, None);
     api.wait_ended(run["id"].as_str().unwrap());
     api.call("PUT", "/locks/db", &[], Some("{}")).expect(201);
+    api.call("PUT", "/folders/a", &[], Some(r#"{"policy": {"workers": {"team": "a"}, "runs_max": 1, "jobs_max": 1}}"#)).expect(200);
     api.create(json!({"name": "yearly", "schedule": "@yearly", "starts_at": "2098-06-01T00:00:00Z", "command": "true"}));
     eventually("the run is counted", || {
         api.get("/metrics").text.contains("chrono_flow_runs_total{reason=\"\",state=\"succeeded\"} 1").then_some(())

@@ -34,6 +34,8 @@ fn start(api: &Api, job: &Value) -> String {
 #[track_caller]
 fn assert_has_value(api: &Api, run: &str) {
     api.wait_ended(run);
+    // A follower that has just started has no output until the worker has dialled it, or the run is recorded.
+    eventually("the output is in reach", || (api.get(&format!("/runs/{run}/output")).status != 503).then_some(()));
     assert_eq!(api.output(run), OUTPUT, "{}", api.get(&format!("/runs/{run}")).text);
 }
 
