@@ -199,8 +199,8 @@ fn a_priority_from_before_a_policy_counts_only_up_to_its_limit() {
     assert_eq!(Vec::from_iter(world.starts.iter().map(|start| start.0)), [modest]);
 }
 
-#[test]
-fn runs_go_to_the_workers_that_have_their_user() {
+/// The third worker has no user for the folder `a`.
+fn world_with_users() -> World {
     let mut world = world(json!({}));
     for session in Vec::from_iter(world.ledger.sessions().cloned()) {
         let rule = match &*session.worker.0 {
@@ -211,8 +211,24 @@ fn runs_go_to_the_workers_that_have_their_user() {
         let accounts = Accounts { own: "server".into(), rules: vec![(rule.0.into(), rule.1.into())] };
         put(&mut world, ACCOUNTS.name, &session.data_dir.to_string(), &accounts);
     }
-    add(&mut world, json!({"name": "a/shards", "fan_out": {"shards": 9}}), GOOD);
+    world
+}
+
+#[test]
+fn each_worker_fails_if_a_worker_has_no_user_for_the_folder() {
+    let mut world = world_with_users();
     add(&mut world, json!({"name": "a/each", "fan_out": {"each_worker": true}}), GOOD);
+    world.run_to(DAY + 60_000);
+    assert_eq!(workers_of(&world, "a/"), ["claims", "granted"]);
+    let causes = Vec::from_iter(world.history.values().filter_map(|run| run.error.as_deref()));
+    assert!(causes.iter().any(|cause| cause.ends_with("has no user for this job (--run-as)")), "{causes:?}");
+    assert_eq!(told(&world.ledger), [(Event::Failure, 1, "a/each".into())]);
+}
+
+#[test]
+fn runs_go_to_the_workers_that_have_their_user() {
+    let mut world = world_with_users();
+    add(&mut world, json!({"name": "a/shards", "fan_out": {"shards": 9}}), GOOD);
     add(&mut world, json!({"name": "c/homeless"}), BAD);
     let backup = add(&mut world, json!({"name": "a/backup", "user": "backup", "schedule": "10 * * * * *"}), GOOD);
     world.run_to(DAY + 20_000);

@@ -62,10 +62,7 @@ impl Ledger {
     /// any may have it, and the run fails at once with the reason.
     #[doc(hidden)]
     pub fn suits<'a>(&'a self, job: &'a JobSpec) -> impl Fn(&Session) -> bool + 'a {
-        self.suits_as(job, job.user.as_deref())
-    }
-
-    pub(crate) fn suits_as<'a>(&'a self, job: &'a JobSpec, user: Option<&'a str>) -> impl Fn(&Session) -> bool + 'a {
+        let user = job.user.as_deref();
         let has_user = move |session: &Session| self.accounts_of(session).is_none_or(|accounts| accounts.serve(&job.name, user));
         let is_allowed = |session: &Session| self.allows_worker(&job.name, &session.worker);
         let has_home = LazyCell::new(move || self.sessions.values().any(|it| has_user(it) && is_allowed(it) && self.matches(job, it)));
