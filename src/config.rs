@@ -363,6 +363,7 @@ mod tests {
         };
         EngineConfig {
             settings,
+            has_metrics_reserves: true,
             history_days: 30,
             history_runs: 10_000_000,
             history: Default::default(),

@@ -86,9 +86,14 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_OIDC_AUDIENCE", value_name = "AUDIENCE", help_heading = "Identity provider")]
     pub(super) oidc_audience: Option<String>,
 
-    /// The number of jobs with metrics of their own, apart from a reserve for each top folder. Failing jobs come first. [default: 1000]
+    /// The number of jobs with metrics of their own. Failing jobs come first. [default: 1000]
     #[arg(long, env = "CHRONO_FLOW_METRICS_JOBS", value_name = "COUNT")]
     pub(super) metrics_jobs: Option<usize>,
+
+    /// Give each top folder a reserve beyond --metrics-jobs. [default: true, unless --metrics-jobs is set]
+    #[arg(long, env = "CHRONO_FLOW_METRICS_RESERVES", value_name = "BOOL", value_parser = values::boolean)]
+    #[arg(num_args = 0..=1, default_missing_value = "true")]
+    pub(super) metrics_reserves: Option<bool>,
 
     /// The time zone of new jobs that don't set one, such as Europe/Berlin. [default: UTC]
     #[arg(long, env = "CHRONO_FLOW_DEFAULT_TIME_ZONE", value_name = "ZONE")]

@@ -199,6 +199,7 @@ impl Flags {
                 are_days_strict: self.history_days.is_some(),
                 bytes_max: self.history_bytes,
             },
+            has_metrics_reserves: self.metrics_reserves.unwrap_or(self.metrics_jobs.is_none()),
             notify: notify::Settings {
                 allows_private: self.private_targets.unwrap_or_default(),
                 secrets_dir: self.secrets_dir.clone(),
@@ -247,7 +248,7 @@ impl Flags {
         ]
     }
 
-    fn of_engine(&self) -> [(&'static str, bool); 27] {
+    fn of_engine(&self) -> [(&'static str, bool); 28] {
         [
             ("http-listen", self.http_listen.is_some()),
             ("http-cert-file", self.http_cert_file.is_some()),
@@ -264,6 +265,7 @@ impl Flags {
             ("oidc-scopes", self.oidc_scopes.is_some()),
             ("oidc-service-account-dir", self.oidc_service_account_dir.is_some()),
             ("metrics-jobs", self.metrics_jobs.is_some()),
+            ("metrics-reserves", self.metrics_reserves.is_some()),
             ("default-time-zone", self.default_time_zone.is_some()),
             ("lookahead-ms", self.lookahead_ms.is_some()),
             ("max-clock-skew-ms", self.max_clock_skew_ms.is_some()),

@@ -88,6 +88,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         reads: Reads::default(),
         mailer: Mailer::new(config.notify.clone()),
         settings: config.settings,
+        has_metrics_reserves: config.has_metrics_reserves,
         trouble_facts: TroubleFacts::default(),
         job_health: Arc::new(JobHealth::new(Traces::new(config.notify.traces_url.as_deref()))),
     });

@@ -207,14 +207,30 @@ fn a_team_sees_the_use_of_the_policies_above_it_and_nothing_of_its_neighbours() 
     assert_eq!(teams.caller(&[("editor", "b")]).get("/policies?folder=a").json(), json!([]));
 }
 
+/// The numbers of jobs with metrics, when two teams have so many jobs each.
+fn jobs_with_metrics(flags: &[&str], each: usize) -> [usize; 2] {
+    let place = Place::new();
+    let teams = Teams { server: place.start_with(flags, &[]), place };
+    let admin = teams.admin();
+    for folder in ["a", "b"] {
+        let jobs = Vec::from_iter((0..each).map(|n| json!({"name": format!("{folder}/{n}"), "command": "x"})));
+        for jobs in jobs.chunks(100) {
+            admin.send("POST", "/jobs/batch", json!({"jobs": jobs})).expect(200);
+        }
+    }
+    let text = admin.get("/metrics").text;
+    let counts = ["a", "b"].map(|folder| text.matches(&format!("chrono_flow_job_failures{{job_name=\"{folder}/")).count());
+    has(text, &[&format!("chrono_flow_jobs_without_metrics {}", 2 * each - counts[0] - counts[1])]);
+    counts
+}
+
 #[test]
 fn the_jobs_of_one_team_leave_metrics_for_another() {
-    let place = Place::new();
-    let teams = Teams { server: place.start_with(&["--metrics-jobs", "20"], &[]), place };
-    let admin = teams.admin();
-    let jobs = ["a", "b"].into_iter().flat_map(|folder| (0..25).map(move |n| json!({"name": format!("{folder}/{n}"), "command": "x"})));
-    admin.send("POST", "/jobs/batch", json!({"jobs": Vec::from_iter(jobs)})).expect(200);
-    let text = admin.get("/metrics").text;
-    assert_eq!(["a", "b"].map(|folder| text.matches(&format!("chrono_flow_job_failures{{job_name=\"{folder}/")).count()), [20, 2]);
-    has(text, &["chrono_flow_jobs_without_metrics 28"]);
+    assert_eq!(jobs_with_metrics(&[], 1_010), [1_000, 100]);
+    assert_eq!(jobs_with_metrics(&["--metrics-jobs", "20", "--metrics-reserves"], 25), [20, 2]);
+}
+
+#[test]
+fn a_limit_on_metrics_that_an_admin_has_set_holds() {
+    assert_eq!(jobs_with_metrics(&["--metrics-jobs", "20"], 25), [20, 0]);
 }

@@ -131,6 +131,7 @@ impl Controller {
                 jobs_bytes_max: 512 << 20,
                 fates_max: FATES_PER_ENTRY_MAX,
             },
+            has_metrics_reserves: true,
             history_days: 30,
             history_runs: 1_000_000,
             history: Default::default(),

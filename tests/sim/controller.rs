@@ -160,6 +160,7 @@ impl Controller {
                 jobs_bytes_max: 512 << 20,
                 fates_max: self.fates_max,
             },
+            has_metrics_reserves: true,
             history_days: 30,
             history_runs: 1_000_000,
             history: Default::default(),

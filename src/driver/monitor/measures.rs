@@ -23,7 +23,7 @@ const RECALL_WAIT: Duration = Duration::from_secs(2);
 const LOCKS_MAX: usize = 1_000;
 
 impl EngineState {
-    /// The values for `/metrics`, for `jobs_max` jobs and the reserves of top folders. Only the leader reports jobs.
+    /// The values for `/metrics`, for `jobs_max` jobs and any reserves of top folders. Only the leader reports jobs.
     pub async fn measure(self: &Arc<EngineState>, jobs_max: usize) -> Measures {
         let (ledger, status) = (self.shared.ledger(), self.shared.status());
         let mut measures = Measures {
@@ -59,9 +59,13 @@ impl EngineState {
         first.extend(troubled);
         first.extend(ledger.watches().filter(|(_, watch)| watch.is_overdue()).map(|(job, _)| job));
         let others = ledger.jobs_after(JobId(i64::MIN)).filter(|job| !first.contains(&job.head().id));
+        let jobs = first.iter().filter_map(|id| ledger.packed_job(*id)).chain(others).map(|job| job.head());
+        if !self.has_metrics_reserves {
+            return jobs.take(jobs_max).map(|job| job.id).collect();
+        }
         let mut shares = Shares::new(jobs_max as u64);
         let mut chosen = Vec::new();
-        for job in first.iter().filter_map(|id| ledger.packed_job(*id)).chain(others).map(|job| job.head()) {
+        for job in jobs {
             if shares.admits(job.name) {
                 shares.change(job.name, 1);
                 chosen.push(job.id);

@@ -44,6 +44,8 @@ pub struct EngineConfig {
     pub history_days: u32,
     pub history_runs: u64,
     pub history: HistoryLimits,
+    /// Each top folder has a reserve beyond the limit on jobs with metrics.
+    pub has_metrics_reserves: bool,
     pub notify: notify::Settings,
 }
 
@@ -82,6 +84,7 @@ pub struct EngineState {
     pub reads: Reads,
     pub mailer: Mailer,
     pub settings: Settings,
+    pub has_metrics_reserves: bool,
     pub trouble_facts: TroubleFacts,
     pub job_health: Arc<JobHealth>,
 }

@@ -16,7 +16,7 @@ pub trait ClusterApi: Send + Sync + 'static {
     async fn catch_up(&self) -> bool;
     /// The members of the cluster and its troubles.
     fn cluster(&self) -> ClusterInfo;
-    /// The values for `/metrics`, for at most `jobs_max` jobs.
+    /// The values for `/metrics`, for at most `jobs_max` jobs, and for the reserves of top folders if the engine has them.
     async fn measure(&self, jobs_max: usize) -> Measures;
 
     /// Adds a controller as a learner, and makes it a voter when it has caught up. Returns when it is a learner or voter. Does nothing if a
