@@ -108,4 +108,9 @@ fn a_flow_runs_again_with_the_value_for_its_later_step() {
     admin.form("/ui/do", &format!("do=again_flow&run={}", run.trim()));
     let runs = admin.get("/jobs/1/runs").expect(200);
     assert_eq!([&runs[0]["parameters"]["N"], &runs[1]["parameters"]["N"]], ["0", "0"]);
+
+    admin.form("/ui/do", &format!("do=again&run={}", run.trim()));
+    let runs = admin.get("/jobs/1/runs").expect(200);
+    let without = runs.as_array().unwrap().iter().filter(|run| run["parameters"]["N"].is_null());
+    assert_eq!(without.count(), 1, "the root alone has no use for the value: {runs}");
 }

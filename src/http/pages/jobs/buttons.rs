@@ -111,7 +111,10 @@ async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
     }
     let started = match is_flow {
         true => context.engine.trigger_flow(job.id, run.parameters, context.caller.requester(None)).await?,
-        false => context.engine.trigger(job.id, run.parameters, context.caller.requester(None)).await?,
+        false => {
+            let own = run.parameters.into_iter().filter(|(name, _)| job.spec.parameters.contains_key(name));
+            context.engine.trigger(job.id, own.collect(), context.caller.requester(None)).await?
+        }
     };
     Ok(reply::redirect(&format!("/ui/runs/{}", started.run.id)))
 }
