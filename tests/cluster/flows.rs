@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::backups::Admin;
 use crate::cluster::{Cluster, Options};
 use crate::wait::eventually;
 
@@ -178,6 +179,10 @@ fn members_are_edited_paused_renamed_and_deleted_during_a_flow_without_the_datab
     assert_eq!(ran, ["child", "new-command", "new-name", "root"]);
     assert!(api.runs_of(&added).is_empty());
     assert_balanced(&cluster, &root);
+
+    cluster.postgres.stop();
+    let admin = Admin::new(cluster.path(""), &cluster.http_address(cluster.wait_leader()));
+    admin.fails("run resume root", "the database is unreachable, so the newest flow of this job may be missing");
 }
 
 #[test]

@@ -110,12 +110,17 @@ pub fn newest_in_flow(api: &Api, found: &Found) -> Result<Option<String>, Failur
     let JobFlow { steps } = api.get(format!("{}/flow", found.path()))?.read()?;
     let root: Option<JobId> = steps.first().and_then(|root| root.job_id).filter(|root| *root != found.job.id);
     let mut runs: Vec<Member> = Vec::new();
+    let mut is_from_ledger = false;
     for job in root.into_iter().chain([found.job.id]) {
         // A manual run of a root that fans out is a flow without the later steps.
         let counts = |member: &Member| member.flow.as_ref().is_some_and(|flow| flow.steps > 1 || job == found.job.id);
-        runs.extend(
-            api.get(format!("/jobs/{job}/runs?limit={NEWEST_RUNS}&state={}", launched()))?.read::<Vec<_>>()?.into_iter().filter(counts),
-        );
+        is_from_ledger |= api.pages_while(&format!("/jobs/{job}/runs"), &[("state", launched())], NEWEST_RUNS.into(), |page| {
+            runs.extend(page.read::<Vec<_>>()?.into_iter().filter(counts));
+            Ok(false)
+        })?;
+    }
+    if is_from_ledger {
+        note("warning: the database is unreachable, so the newest flow of this job may be missing");
     }
     runs.retain(|member| !is_coming(&member.run, wall_now()));
     Ok(runs.iter().min_by_key(|member| Reverse(member.run.scheduled_at)).map(|member| member.run.id.to_string()))
