@@ -1,6 +1,6 @@
 //! The rules for one run at the gate. `Pass::check` has their order, and the first that objects decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::rc::Rc;
 
@@ -83,6 +83,7 @@ pub struct Pass<'a> {
     /// The number of runs of each job that go on waiting.
     waiting: BTreeMap<JobId, u32>,
     room_for_parts: BTreeMap<JobId, Option<usize>>,
+    times_under_way: BTreeMap<JobId, BTreeSet<UnixMs>>,
     /// For each backfill and the locks that it would fill, whether a live fire is in its way.
     gapless: BTreeMap<(RunId, Vec<&'a str>), bool>,
     slot_limits: BTreeMap<RunId, BTreeMap<SessionId, u32>>,
@@ -101,12 +102,33 @@ impl<'a> Pass<'a> {
             specs: BTreeMap::new(),
             waiting: BTreeMap::new(),
             room_for_parts: BTreeMap::new(),
+            times_under_way: BTreeMap::new(),
             gapless: BTreeMap::new(),
             slot_limits: BTreeMap::new(),
         }
     }
 
+    /// Lets a shard or the run of a backfill wait if its folder is full, and no other rule could decide otherwise. A flood has hundreds of
+    /// such runs, and each of its ends begins a pass.
+    pub fn sets_aside(&mut self, run: &OpenRun, waited: &mut Waited) -> bool {
+        let ledger = self.ledger;
+        if !self.shares.is_closed(ledger, run.job) || ledger.ties(run.job).is_some_and(|ties| ties.waits()) || run.start_at > self.now {
+            return false;
+        }
+        let has_no_limit = match ledger.membership(run.id).filter(|place| place.part.is_some()) {
+            Some(part) => part.worker.is_none(),
+            None => ledger.backfill_of(run.id).is_some() && ledger.fan_out_of(run).is_none(),
+        };
+        if has_no_limit {
+            waited.excuse();
+        }
+        has_no_limit
+    }
+
     pub fn rule(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
+        if self.sets_aside(run, waited) {
+            return Ruling::Wait;
+        }
         waited.begin_look(self.now);
         match self.check(run, waited) {
             Break(objection) => objection,
@@ -149,7 +171,8 @@ impl<'a> Pass<'a> {
 
     /// A run waits for `overlap` without a limit, and so does a backfill for live runs.
     fn check_earlier_runs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
-        if self.ledger.ahead_of(run).is_empty() && self.ledger.yields_to(run, self.now).is_none() && !self.lacks_gap(run) {
+        let yields = self.ledger.yields_in_line(run, self.now, &mut self.times_under_way).is_some();
+        if !yields && self.ledger.ahead_of(run).is_empty() && !self.lacks_gap(run) {
             return Continue(());
         }
         waited.excuse();

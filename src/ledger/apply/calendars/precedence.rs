@@ -1,5 +1,7 @@
 //! Live fires go before the runs of backfills (PROTOCOL J5).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -19,18 +21,29 @@ impl Ledger {
 
     /// The thing that such a run must wait for, apart from locks and workers.
     pub fn yields_to(&self, run: &OpenRun, now: UnixMs) -> Option<&'static str> {
+        self.yields_in_line(run, now, &mut BTreeMap::new())
+    }
+
+    /// The same for many runs at one moment. `under_way` caches the due times of each job, or every run would look at all the others.
+    #[doc(hidden)]
+    pub fn yields_in_line(&self, run: &OpenRun, now: UnixMs, under_way: &mut BTreeMap<JobId, BTreeSet<UnixMs>>) -> Option<&'static str> {
         let backfill = self.backfill_of(run.id).filter(|_| self.stands_by(run))?;
         if self.open_backfill(backfill).is_some_and(|open| open.progress.state == BackfillState::Paused) {
             return Some("its backfill, which is paused");
         }
-        let runs = self.open_runs_of(run.job).filter(|other| !self.stands_by(other)).map(|other| other.scheduled_at);
-        let fires = self.waiting_of(run.job).map(|fire| fire.scheduled_at).filter(|at| *at <= now);
-        let mut open = runs.chain(fires).chain(self.flows_of(run.job).map(|(_, flow)| flow.scheduled_at));
+        let times = under_way.entry(run.job).or_insert_with(|| self.times_under_way(run.job, now));
         if self.is_strict(run.job) && !mutation::is(Mutation::BackfillOverlaps) {
-            open.next().map(|_| "another run of the job (`overlap`)")
+            times.first().map(|_| "another run of the job (`overlap`)")
         } else {
-            open.any(|due| due == run.scheduled_at).then_some("another run for the same time")
+            times.contains(&run.scheduled_at).then_some("another run for the same time")
         }
+    }
+
+    /// The due times of the open runs, due fires and flows of a job, without those that stand by.
+    fn times_under_way(&self, job: JobId, now: UnixMs) -> BTreeSet<UnixMs> {
+        let runs = self.open_runs_of(job).filter(|run| !self.stands_by(run)).map(|run| run.scheduled_at);
+        let fires = self.waiting_of(job).map(|fire| fire.scheduled_at).filter(|at| *at <= now);
+        runs.chain(fires).chain(self.flows_of(job).map(|(_, flow)| flow.scheduled_at)).collect()
     }
 
     /// Whether a run or a flow of a backfill or a repeat blocks the job. Its fires then wait, whatever `overlap` says.
