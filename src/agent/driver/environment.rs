@@ -85,20 +85,17 @@ mod tests {
     use crate::origin_in_tests;
     use chrono_flow_model::RunId;
 
+    fn launch_of(spec: JobSpec) -> Launch {
+        let origin = Arc::new(origin_in_tests(&spec.name));
+        Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false, secrets: Default::default() }
+    }
+
     #[test]
     fn a_parameter_never_replaces_a_secret() {
         let mut spec = JobSpec::new("a", "@daily", "env");
         spec.env = [("PW".into(), EnvValue::Secret("db".into()))].into();
         spec.parameters = [("PW".into(), Some("chosen".into()))].into();
-        let origin = Arc::new(origin_in_tests("a"));
-        let launch = Launch {
-            run: RunId(uuid::Uuid::from_u128(1)),
-            origin,
-            spec: Arc::new(spec),
-            ends_with_lease: false,
-            secrets: Default::default(),
-        };
-        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
+        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch_of(spec));
         assert_eq!(all.iter().filter(|(name, _)| name == "PW").map(|(_, value)| value.is_secret()).collect::<Vec<_>>(), [true]);
     }
 
@@ -107,15 +104,7 @@ mod tests {
         let mut spec = JobSpec::new("Date Printer", "@daily", "env");
         spec.env = [("LANG", "de_DE.UTF-8"), ("TOKEN", "secret"), ("DAY", "today")].map(|(name, value)| (name.into(), value.into())).into();
         spec.parameters = [("DAY".into(), Some("2026-01-31".into())), ("UNSET".into(), None)].into();
-        let origin = Arc::new(origin_in_tests("Date Printer"));
-        let launch = Launch {
-            run: RunId(uuid::Uuid::from_u128(1)),
-            origin,
-            spec: Arc::new(spec),
-            ends_with_lease: false,
-            secrets: Default::default(),
-        };
-        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
+        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch_of(spec));
         let text = |value: &EnvValue| if let EnvValue::Text(text) = value { text.clone() } else { panic!("a secret") };
         let get = |name: &str| all.iter().filter(|(each, _)| each == name).map(|(_, value)| text(value)).collect::<Vec<_>>();
         assert_eq!(get("LANG"), ["de_DE.UTF-8"]);

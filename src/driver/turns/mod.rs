@@ -41,7 +41,7 @@ const HAND_OVER_AGAIN_MS: i64 = 2_000;
 const PROPOSE_AGAIN_MS: i64 = 20;
 /// How often to forget runs that are no longer open. A run can end in the ledger before its start is reported here.
 const SWEEP_EVERY_MS: i64 = 60_000;
-/// How many runs may wait for a worker. Beyond that, manual runs of their jobs are refused.
+/// The maximum number of runs that wait for a worker. Beyond that, manual runs of their jobs are refused.
 const UNASSIGNED_MAX: usize = 10_000;
 /// Maximum size of unrecorded changes. They are part of each snapshot of the ledger.
 pub const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;

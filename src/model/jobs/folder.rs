@@ -50,12 +50,12 @@ pub struct Policy {
     /// Jobs run only on workers with these labels. Only names and labels that an admin has granted count.
     #[schemars(schema_with = "crate::jobs::spec::labels")]
     pub workers: BTreeMap<String, String>,
-    /// How many runs may be at workers at once. null: no limit.
+    /// The maximum number of runs at workers at once. null: no limit.
     #[schemars(range(min = 1))]
     pub runs_max: Option<u32>,
-    /// How many jobs the folder may have. null: no limit.
+    /// The maximum number of jobs in the folder. null: no limit.
     pub jobs_max: Option<u32>,
-    /// How many timers the folder may have. null: no limit.
+    /// The maximum number of timers in the folder. null: no limit.
     pub timers_max: Option<u32>,
     /// The highest `priority` of a job. null: no limit.
     #[schemars(range(min = 0, max = limits::PRIORITY_MAX))]

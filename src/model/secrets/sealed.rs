@@ -32,7 +32,7 @@ pub struct StoredSecret {
 #[derive(Clone, Default)]
 pub struct SecretKeys(Vec<hmac::Key>);
 
-/// How the seals of a value fit the keys of a controller.
+/// The match between the seals of a value and the keys of a controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SealFit {
     Right,
