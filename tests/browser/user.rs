@@ -17,11 +17,10 @@ const MEANING: &str = "button => {
     return `${action} ${form.elements.sure ? '' : does} (${names.slice(0, 3)})`
 }";
 /// Holds back the responses to changes, and their failures, so that the user can press again before they arrive.
-/// Refreshes wait too: one could show the result first, and put a link in the place of the button.
 const HOLD: &str = "(() => {
     const fetch = window.realFetch ??= window.fetch
     const held = new Promise(release => window.release = release)
-    window.fetch = (address, options) => fetch(address, options).finally(() => held)
+    window.fetch = (address, options) => fetch(address, options).finally(() => options?.method === 'POST' && held)
 })()";
 
 #[derive(Clone, Copy, PartialEq, Debug)]

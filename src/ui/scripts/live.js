@@ -119,7 +119,9 @@ export async function refresh(headers = {}) {
   const isLive = document.querySelector('[data-live]')
   const answer = await load(isLive ? location.href : rooted('/healthz'), { headers: tag ? { ...headers, 'if-none-match': tag } : headers, cache: 'no-store' })
   outdated(!answer || answer.status >= 500 ? AWAY : answer.status === 401 ? SIGNED_OUT : undefined)
-  if (isLive && answer?.status === 200 && answer.page.querySelector('main')) {
+  // Until a form has its response, the user may press again. So nothing else may take the place of its button.
+  const isSending = document.querySelector('button[aria-busy]')
+  if (isLive && !isSending && answer?.status === 200 && answer.page.querySelector('main')) {
     tag = answer.headers.get('etag')
     adopt(answer.page)
     for (const part of document.querySelectorAll('[data-live]')) {
