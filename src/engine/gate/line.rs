@@ -59,10 +59,9 @@ impl Gate {
             return Vec::new();
         }
         let mut line: Vec<_> = self.runs.iter_mut().filter_map(|(id, waited)| Some((ledger.open_run(*id)?, waited))).collect();
-        let mut pass = Pass::new(ledger, now, leader, fleet, coming);
-        line.retain_mut(|(run, waited)| !pass.sets_aside(run, waited));
         line.sort_by_cached_key(|(run, _)| rank(ledger, run));
 
+        let mut pass = Pass::new(ledger, now, leader, fleet, coming);
         let mut rulings = Vec::new();
         let mut until = now + LOOK_EVERY_MS;
         for (run, waited) in line {

@@ -108,27 +108,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Lets a shard or the run of a backfill wait if its folder is full, and no other rule could decide otherwise. A flood has hundreds of
-    /// such runs, and each of its ends begins a pass.
-    pub fn sets_aside(&mut self, run: &OpenRun, waited: &mut Waited) -> bool {
-        let ledger = self.ledger;
-        if !self.shares.is_closed(ledger, run.job) || ledger.ties(run.job).is_some_and(|ties| ties.waits()) || run.start_at > self.now {
-            return false;
-        }
-        let has_no_limit = match ledger.membership(run.id).filter(|place| place.part.is_some()) {
-            Some(part) => part.worker.is_none(),
-            None => ledger.backfill_of(run.id).is_some() && ledger.fan_out_of(run).is_none(),
-        };
-        if has_no_limit {
-            waited.excuse();
-        }
-        has_no_limit
-    }
-
     pub fn rule(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
-        if self.sets_aside(run, waited) {
-            return Ruling::Wait;
-        }
         waited.begin_look(self.now);
         match self.check(run, waited) {
             Break(objection) => objection,

@@ -3,17 +3,13 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::{JobId, UnixMs};
+use chrono_flow_model::UnixMs;
 
 use super::gaps::holds_up_fire;
 
+/// The places that this plan has given away, by folder.
 #[derive(Default)]
-pub struct Shares<'a> {
-    /// The places that this plan has given away, by folder.
-    given: BTreeMap<&'a str, u32>,
-    /// The answers of `is_closed` since the last of them.
-    closed: BTreeMap<JobId, bool>,
-}
+pub struct Shares<'a>(BTreeMap<&'a str, u32>);
 
 /// A folder without a place for a run.
 pub struct Full<'a> {
@@ -32,22 +28,13 @@ impl<'a> Shares<'a> {
         ledger.run_limits(run.job).find_map(|(folder, runs_max)| {
             let leaves_quarter = ledger.backfill_of(run.id).is_some() && !holds_up_fire(ledger, run, now);
             let usable = if leaves_quarter { (runs_max - runs_max.div_ceil(4)).max(1) } else { runs_max };
-            let taken = ledger.runs_in(folder) + self.given.get(folder).unwrap_or(&0);
+            let taken = ledger.runs_in(folder) + self.0.get(folder).unwrap_or(&0);
             (taken >= usable).then_some(Full { folder, runs_max, usable })
         })
     }
 
-    /// Whether no run of this job can get a place.
-    pub fn is_closed(&mut self, ledger: &Ledger, job: JobId) -> bool {
-        let is_full = |(folder, runs_max): (&str, u32)| ledger.runs_in(folder) + self.given.get(folder).unwrap_or(&0) >= runs_max;
-        *self.closed.entry(job).or_insert_with(|| ledger.run_limits(job).any(is_full))
-    }
-
     pub fn take(&mut self, ledger: &'a Ledger, run: &OpenRun) {
-        for (folder, _) in ledger.run_limits(run.job) {
-            *self.given.entry(folder).or_default() += 1;
-            self.closed.clear();
-        }
+        ledger.run_limits(run.job).for_each(|(folder, _)| *self.0.entry(folder).or_default() += 1);
     }
 }
 
