@@ -16,6 +16,7 @@ pub mod inbox;
 pub mod long_run;
 pub mod machine;
 pub mod netns;
+pub mod nginx;
 pub mod node;
 pub mod port;
 pub mod postgres;
