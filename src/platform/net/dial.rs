@@ -4,14 +4,16 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig};
 use url::Host;
 
-use crate::tls::trust::{self, Check, Trust};
+use crate::tls::trust::{self, Check, Trust, TrustPaths};
 
+use super::blocking::SharedCalls;
 use super::failure::{Cause, Failure};
 use super::proxy::{Protocol, Proxies, Proxy};
 use super::reach::Allowed;
@@ -20,6 +22,22 @@ use super::tunnel;
 
 /// How long the check of a name may take before a proxy gets it. Behind a proxy, name servers often don't answer at all.
 const CHECK_MAX: Duration = Duration::from_secs(2);
+/// The age at which the certificates of a job are read again.
+const TRUST_AGE_MAX: Duration = Duration::from_secs(1);
+
+static TRUST_READS: SharedCalls<TrustPaths, Arc<ClientConfig>> = SharedCalls::new(|paths| client_config(Trust::at(paths)));
+
+/// The TLS settings. Reading authorities takes time, so only a connection with TLS does it.
+enum Tls {
+    /// Those that were given, or else the system's.
+    Fixed(OnceLock<Arc<ClientConfig>>),
+    /// Those in these files, which may change.
+    Following(TrustPaths, Mutex<Option<(Instant, Arc<ClientConfig>)>>),
+}
+
+fn client_config(trust: anyhow::Result<Trust>) -> Result<Arc<ClientConfig>, Failure> {
+    Ok(Arc::new(trust.map_err(|error| Cause::Untrusted.with(format!("{error:#}")))?.client(Check::Name)))
+}
 
 /// The rules for connections. A new one trusts the system's authorities, uses the proxy variables, and allows any address.
 #[derive(Clone)]
@@ -27,8 +45,7 @@ pub struct Dialer {
     pub(super) proxies: Proxies,
     allowed: Allowed,
     connect_max: Duration,
-    /// Reading the system's authorities takes time, so the first connection with TLS does it.
-    tls: Arc<OnceLock<Arc<ClientConfig>>>,
+    tls: Arc<Tls>,
     /// Tells users how to trust another authority.
     trust_advice: &'static str,
 }
@@ -37,7 +54,8 @@ impl Dialer {
     /// `connect_max` covers name lookup, connection, proxy and TLS together.
     pub fn new(connect_max: Duration) -> Dialer {
         let trust_advice = "add it to the system's certificates, or name its file in `SSL_CERT_FILE`";
-        Dialer { proxies: Proxies::from_environment(), allowed: Allowed::Any, connect_max, tls: Arc::default(), trust_advice }
+        let tls = Arc::new(Tls::Fixed(OnceLock::new()));
+        Dialer { proxies: Proxies::from_environment(), allowed: Allowed::Any, connect_max, tls, trust_advice }
     }
 
     pub fn allowing(self, allowed: Allowed) -> Dialer {
@@ -55,7 +73,12 @@ impl Dialer {
 
     /// Uses other TLS settings. `trust_advice` ends the sentence "To trust this certificate or authority, …".
     pub fn with_tls(self, config: ClientConfig, trust_advice: &'static str) -> Dialer {
-        Dialer { tls: Arc::new(OnceLock::from(Arc::new(config))), trust_advice, ..self }
+        Dialer { tls: Arc::new(Tls::Fixed(Arc::new(config).into())), trust_advice, ..self }
+    }
+
+    /// Uses these paths instead of the variables of this process, and notices when their files change.
+    pub fn trusting(self, paths: TrustPaths) -> Dialer {
+        Dialer { tls: Arc::new(Tls::Following(paths, Mutex::default())), ..self }
     }
 
     /// Connects to a server. `scheme` chooses the proxy. `is_secure` uses TLS from the beginning.
@@ -112,8 +135,12 @@ impl Dialer {
         }
         let connecting = async {
             let stream: Stream = Box::new(connect_tcp(&proxy.host, proxy.port, Allowed::Any).await?);
-            // The authority and the client certificate for the server are not for the proxy.
-            if proxy.protocol == Protocol::Https { Dialer::new(self.connect_max).secure(stream, &proxy.host).await } else { Ok(stream) }
+            match (proxy.protocol, &*self.tls) {
+                // The authority and the client certificate for the server are not for the proxy.
+                (Protocol::Https, Tls::Fixed(_)) => Dialer::new(self.connect_max).secure(stream, &proxy.host).await,
+                (Protocol::Https, Tls::Following(..)) => self.secure(stream, &proxy.host).await,
+                _ => Ok(stream),
+            }
         };
         connecting.await.map_err(|failure| failure.cause.with(tunnel::blame(proxy, host, &format!("does not work: {failure}"))))
     }
@@ -127,7 +154,7 @@ impl Dialer {
             Host::Ipv4(ip) => ServerName::from(IpAddr::V4(*ip)),
             Host::Ipv6(ip) => ServerName::from(IpAddr::V6(*ip)),
         };
-        match TlsConnector::from(self.tls()?).connect(name, stream).await {
+        match TlsConnector::from(self.tls().await?).connect(name, stream).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => {
                 let (cause, why) = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
@@ -139,12 +166,17 @@ impl Dialer {
         }
     }
 
-    fn tls(&self) -> Result<Arc<ClientConfig>, Failure> {
-        if let Some(config) = self.tls.get() {
-            return Ok(config.clone());
+    async fn tls(&self) -> Result<Arc<ClientConfig>, Failure> {
+        match &*self.tls {
+            Tls::Fixed(fixed) => match fixed.get() {
+                Some(config) => Ok(config.clone()),
+                None => client_config(Trust::system()).map(|config| fixed.get_or_init(|| config).clone()),
+            },
+            Tls::Following(paths, last) => match &mut *last.lock().await {
+                Some((read_at, config)) if read_at.elapsed() < TRUST_AGE_MAX => Ok(config.clone()),
+                last => TRUST_READS.call(paths.clone()).await.inspect(|config| *last = Some((Instant::now(), config.clone()))),
+            },
         }
-        let trust = Trust::system().map_err(|error| Cause::Untrusted.with(format!("{error:#}")))?;
-        Ok(self.tls.get_or_init(|| Arc::new(trust.client(Check::Name))).clone())
     }
 
     /// Whether the proxy reads each request. Proxies usually allow tunnels only to port 443, so plain HTTP uses none if it can.

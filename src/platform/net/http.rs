@@ -1,27 +1,31 @@
 //! The HTTP client: hyper, over the connections of a [`Dialer`].
 
 use std::error::Error;
-use std::io;
-use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
-use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper::{Method, StatusCode, Uri};
 use hyper_util::client::legacy;
-use hyper_util::client::legacy::connect::{Connected, Connection};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use url::Host;
 
 use super::address::{Address, basic};
 use super::dial::Dialer;
 use super::failure::{Cause, Failure};
+use super::link::{Link, Upload};
 use super::proxy::Proxy;
-use super::tcp::Stream;
+use super::spelling::Spelling;
+
+const RESPONSE_HEADERS_MAX: usize = 1_000;
+/// The most that a job reads at once, and so the limit for all headers of a response.
+const BUFFER_BYTES_MAX: usize = 128 * 1024;
+/// Jobs keep an idle connection for less than the 5 seconds after which Apache and Node.js close it.
+const IDLE_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
 pub struct Request {
@@ -33,13 +37,15 @@ pub struct Request {
     pub headers: HeaderMap,
     #[doc(hidden)]
     pub body: Bytes,
+    #[doc(hidden)]
+    pub spelling: Spelling,
 }
 
 impl Request {
     /// A request without a body. A user and password in the URL are sent as `Authorization`, unless the request gets such a header.
     #[doc(hidden)]
     pub fn new(method: Method, url: &str) -> Result<Request, Failure> {
-        Ok(Request { method, address: Address::parse(url)?, headers: HeaderMap::new(), body: Bytes::new() })
+        Ok(Request { method, address: Address::parse(url)?, headers: HeaderMap::new(), body: Bytes::new(), spelling: Spelling::default() })
     }
 
     /// Sets a header. The error does not repeat the value, which is often a secret.
@@ -64,6 +70,7 @@ pub struct Response {
     /// The variable that names the proxy which has read the request. Then the response may be the proxy's own.
     pub relayed_by: Option<String>,
     body: Incoming,
+    _upload: Upload,
 }
 
 impl Response {
@@ -116,13 +123,29 @@ impl Client {
 
     /// A client that keeps up to `idle_max` connections to each server.
     pub fn keeping(dialer: Dialer, idle_max: usize) -> Client {
+        Client::build(legacy::Client::builder(TokioExecutor::new()), dialer, idle_max)
+    }
+
+    /// Like [`Client::keeping`], for servers that expect curl: names of headers have capitals, unless the request has their spelling.
+    pub fn for_jobs(dialer: Dialer, idle_max: usize) -> Client {
         let mut builder = legacy::Client::builder(TokioExecutor::new());
+        builder
+            .http1_title_case_headers(true)
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_MAX)
+            .http1_max_buf_size(BUFFER_BYTES_MAX);
+        Client::build(builder, dialer, idle_max)
+    }
+
+    /// If a kept connection has closed, hyper takes another one only for a request of which it has written nothing.
+    fn build(mut builder: legacy::Builder, dialer: Dialer, idle_max: usize) -> Client {
         // As curl does, this accepts the headers of old servers.
         builder.http1_allow_spaces_after_header_name_in_responses(true).http1_allow_obsolete_multiline_headers_in_responses(true);
+        builder.http1_ignore_invalid_headers_in_responses(true).http1_max_headers(RESPONSE_HEADERS_MAX);
         Client { hyper: builder.pool_max_idle_per_host(idle_max).build(dialer.clone()), dialer }
     }
 
-    pub async fn send(&self, Request { method, address, mut headers, body }: Request) -> Result<Response, Failure> {
+    pub async fn send(&self, Request { method, address, mut headers, body, spelling }: Request) -> Result<Response, Failure> {
         let relay = self.dialer.relay(&address.uri)?;
         // Some servers answer 411 if a request that can have a body has no length.
         let no_length = (body.is_empty() && matches!(method, Method::POST | Method::PUT | Method::PATCH)).then(|| HeaderValue::from(0));
@@ -138,15 +161,27 @@ impl Client {
         }
         let mut request = hyper::Request::new(Full::new(body));
         (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) = (method, address.uri, headers);
+        *request.extensions_mut() = spelling.0;
+        let upload = Upload::of(&mut request);
         let failed = |error: legacy::Error| error.source().and_then(|why| why.downcast_ref().cloned()).unwrap_or_else(|| lost(&error));
         let (head, body) = self.hyper.request(request).await.map_err(failed)?.into_parts();
-        Ok(Response { status: head.status, headers: head.headers, relayed_by: relay.map(|proxy| proxy.variable), body })
+        Ok(Response {
+            status: head.status,
+            headers: head.headers,
+            relayed_by: relay.map(|proxy| proxy.variable),
+            body,
+            _upload: upload.answered(),
+        })
     }
 }
 
 fn lost(error: &(dyn Error + 'static)) -> Failure {
     let causes = || std::iter::successors(Some(error), |error| (*error).source());
-    if causes().any(|cause| cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse)) {
+    let of_hyper = || causes().filter_map(|cause| cause.downcast_ref::<hyper::Error>());
+    if of_hyper().any(hyper::Error::is_parse_too_large) {
+        return Cause::Lost.with(format!("the response has more than {RESPONSE_HEADERS_MAX} headers, or they are too large"));
+    }
+    if of_hyper().any(hyper::Error::is_parse) {
         return Cause::Lost.with("the response is not valid HTTP. Check the port, and whether it needs https://");
     }
     Cause::Lost.with(format!("the connection was lost: {}", causes().last().unwrap_or(error)))
@@ -179,41 +214,7 @@ impl tower_service::Service<Uri> for Dialer {
             let scheme = uri.scheme_str().unwrap_or_default();
             let port = uri.port_u16().unwrap_or(if scheme == "https" { 443 } else { 80 });
             let stream = dialer.connect(scheme, &host(&uri)?, port, scheme == "https").await?;
-            Ok(Link { stream: TokioIo::new(stream), is_relayed: dialer.relay(&uri)?.is_some() })
+            Ok(Link::new(stream, dialer.relay(&uri)?.is_some()))
         })
-    }
-}
-
-/// A connection as hyper needs it.
-pub struct Link {
-    stream: TokioIo<Stream>,
-    is_relayed: bool,
-}
-
-impl Connection for Link {
-    fn connected(&self) -> Connected {
-        Connected::new().proxy(self.is_relayed)
-    }
-}
-
-impl Read for Link {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
-        match Pin::new(&mut self.stream).poll_read(context, buffer) {
-            // Many servers close without TLS's last message. As in curl, that is an error only if HTTP knows that something is missing.
-            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
-            polled => polled,
-        }
-    }
-}
-
-impl Write for Link {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

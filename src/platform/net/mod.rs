@@ -2,7 +2,8 @@
 //! count.
 //!
 //! - `address` reads URLs, `proxy` the proxy variables, `reach` classifies IP addresses, and `failure` says what a failure means.
-//! - `dial` makes connections, directly by `tcp` or through a proxy by `tunnel`. `http` sends requests over them.
+//! - `dial` makes connections, directly by `tcp` or through a proxy by `tunnel`. `http` sends requests over them, each as a `link`.
+//! - `spelling` keeps the case of header names. `blocking` runs name lookups and reads files beside the runtime.
 //!
 //! Invariants:
 //! - A connection uses exactly the address that was checked, so nobody can use a name to reach a forbidden address.
@@ -10,11 +11,14 @@
 //! - The text of a failure has no user, password, path or query.
 
 mod address;
+mod blocking;
 mod dial;
 mod failure;
 mod http;
+mod link;
 mod proxy;
 mod reach;
+mod spelling;
 mod tcp;
 mod tunnel;
 
@@ -24,4 +28,5 @@ pub use failure::{Cause, Failure, retry_after, within};
 pub use http::{Client, Request, Response};
 pub use proxy::Proxies;
 pub use reach::Allowed;
+pub use spelling::Spelling;
 pub use tcp::{Stream, connect_tcp};

@@ -12,7 +12,7 @@ use super::failure::{Cause, Failure};
 const PORT_DEFAULT: u16 = 1080;
 
 /// The proxy variables of a process. The default has none.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Proxies {
     variables: BTreeMap<String, String>,
     spares_this_machine: bool,
@@ -48,8 +48,13 @@ impl Proxies {
     }
 
     pub fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
-        let variables = variables.filter(|(name, value)| name.to_ascii_lowercase().ends_with("_proxy") && !value.is_empty()).collect();
+        let variables = variables.filter(|(name, value)| Proxies::is_variable(name) && !value.is_empty()).collect();
         Proxies { variables, ..Proxies::default() }
+    }
+
+    /// Whether a variable of this name can matter.
+    pub fn is_variable(name: &str) -> bool {
+        name.rsplit_once('_').is_some_and(|(_, end)| end.eq_ignore_ascii_case("proxy"))
     }
 
     /// One proxy for all hosts.

@@ -1,21 +1,29 @@
 //! Connects to one of the addresses of a host.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::sleep;
 use url::Host;
 
+use super::blocking::SharedCalls;
 use super::failure::{Cause, Failure};
 use super::reach::Allowed;
 
 /// How long an address may be silent before the next one is tried beside it (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);
+/// The time between probes of a silent connection, as in curl. Without them, a NAT gateway forgets a request that takes minutes.
+const KEEPALIVE: Duration = Duration::from_secs(60);
+
+static LOOKUPS: SharedCalls<(String, u16), Vec<SocketAddr>> = SharedCalls::new(|place| {
+    place.to_socket_addrs().map(Vec::from_iter).map_err(|error| Cause::Unreachable.with(format!("can't resolve {}: {error}", place.0)))
+});
 
 pub trait Io: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Io for T {}
@@ -28,10 +36,7 @@ pub(super) async fn resolve(host: &Host, port: u16) -> Result<Vec<SocketAddr>, F
         Host::Ipv4(ip) => vec![SocketAddr::from((*ip, port))],
         Host::Ipv6(ip) => vec![SocketAddr::from((*ip, port))],
         // The `url` crate finds IPv4 addresses only in URLs of the web. The resolver reads the others.
-        Host::Domain(name) => lookup_host((name.as_str(), port))
-            .await
-            .map_err(|error| Cause::Unreachable.with(format!("can't resolve {name}: {error}")))?
-            .collect(),
+        Host::Domain(name) => LOOKUPS.call((name.clone(), port)).await?,
     })
 }
 
@@ -50,8 +55,11 @@ pub(super) async fn allowed_addresses(host: &Host, port: u16, allowed: Allowed) 
 pub async fn connect_tcp(host: &Host, port: u16, allowed: Allowed) -> Result<TcpStream, Failure> {
     let stream = race(alternate(allowed_addresses(host, port, allowed).await?), TcpStream::connect).await;
     let stream = stream.map_err(|error| Failure::unreachable(format_args!("{host}:{port}"), error))?;
-    // Without it, requests are only slower.
+    // The connection also works without these.
     let _ = stream.set_nodelay(true);
+    let _ = sockopt::set_tcp_keepidle(&stream, KEEPALIVE);
+    let _ = sockopt::set_tcp_keepintvl(&stream, KEEPALIVE);
+    let _ = sockopt::set_socket_keepalive(&stream, true);
     Ok(stream)
 }
 
@@ -85,6 +93,13 @@ async fn race<T, F: Future<Output = io::Result<T>>>(addresses: Vec<SocketAddr>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_silent_connection_is_probed_after_a_minute() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = connect_tcp(&Host::Ipv4([127, 0, 0, 1].into()), listener.local_addr().unwrap().port(), Allowed::Any).await.unwrap();
+        assert_eq!((sockopt::socket_keepalive(&stream), sockopt::tcp_keepidle(&stream)), (Ok(true), Ok(Duration::from_secs(60))));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn silent_addresses_of_one_family_cost_one_head_start() {

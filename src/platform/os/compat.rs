@@ -31,7 +31,12 @@ impl Old {
 
     /// Whether this process was asked for it.
     pub fn is_on(self) -> bool {
-        std::env::var(VARIABLE).is_ok_and(|text| read(&text).is_ok_and(|all| all.contains(&self)))
+        std::env::var(VARIABLE).is_ok_and(|text| self.is_in(&text))
+    }
+
+    /// Whether this value of the variable asks for it.
+    pub fn is_in(self, text: &str) -> bool {
+        read(text).is_ok_and(|all| all.contains(&self))
     }
 
     /// For example `CHRONO_FLOW_COMPAT=prune`.

@@ -1,5 +1,6 @@
 //! The certificates that clients trust: those in a file, or those of the system. `verifier` checks a server against them.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -35,6 +36,21 @@ const UNSUPPORTED: [(&[u8], &str); 6] = [
 ];
 const SIGNATURES: &str = "RSA with SHA-256 to SHA-512, P-256 or P-384 with SHA-256 or SHA-384, or Ed25519";
 
+/// The paths in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct TrustPaths {
+    file: Option<PathBuf>,
+    directories: Vec<PathBuf>,
+}
+
+impl TrustPaths {
+    pub fn of(variable: impl Fn(&str) -> Option<OsString>) -> TrustPaths {
+        let variable = |name| variable(name).filter(|value| !value.is_empty());
+        let directories = variable("SSL_CERT_DIR").iter().flat_map(std::env::split_paths).collect();
+        TrustPaths { file: variable("SSL_CERT_FILE").map(PathBuf::from), directories }
+    }
+}
+
 /// Trusted certificates. The default has none.
 #[derive(Clone, Debug)]
 pub struct Trust {
@@ -69,10 +85,14 @@ impl Trust {
     /// The certificates in `SSL_CERT_FILE` or the system's bundle, and those in `SSL_CERT_DIR`. A system without any gets those of
     /// Mozilla. Errors name the variable and not its value, because not everybody who reads a job's output may see its variables.
     pub fn system() -> Result<Trust> {
-        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-        let mut certificates = match variable("SSL_CERT_FILE") {
+        Trust::at(&TrustPaths::of(|name| std::env::var_os(name)))
+    }
+
+    /// Like [`Trust::system`], with the variables of a job.
+    pub(crate) fn at(TrustPaths { file, directories }: &TrustPaths) -> Result<Trust> {
+        let mut certificates = match file {
             Some(file) => {
-                let found = Trust::of(read(Path::new(&file)).map_err(|why| anyhow!("can't read the CA file in `SSL_CERT_FILE`: {why}"))?);
+                let found = Trust::of(read(file).map_err(|why| anyhow!("can't read the CA file in `SSL_CERT_FILE`: {why}"))?);
                 if found.roots.is_empty() {
                     bail!("the CA file in `SSL_CERT_FILE` has no usable certificate");
                 }
@@ -81,7 +101,6 @@ impl Trust {
             None => SYSTEM_BUNDLES.iter().find_map(|file| read(Path::new(file)).ok()).unwrap_or_default(),
         };
         // As in OpenSSL, a directory may be missing, and may have other files.
-        let directories: Vec<PathBuf> = variable("SSL_CERT_DIR").iter().flat_map(std::env::split_paths).collect();
         let entries = directories.iter().filter_map(|directory| directory.read_dir().ok()).flatten().flatten();
         certificates.extend(entries.map(|entry| entry.path()).filter(|file| file.is_file()).filter_map(|file| read(&file).ok()).flatten());
         let mut trust = Trust::of(certificates);
