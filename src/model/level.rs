@@ -22,6 +22,10 @@ pub const OCCURRENCES: u32 = 7;
 pub const STAYS: u32 = 7;
 /// The level of policies, reserves, stored secrets, rules for parameters, owners and runners.
 pub const TEAMS: u32 = 7;
+/// The level of signed and expanded requests, and from which the response decides about a retry and its idempotency key.
+pub const REQUESTS: u32 = 7;
+/// The level of timers and deliveries, for controllers and workers.
+pub const TIMERS: u32 = 7;
 /// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
 pub const LARGE_CLUSTERS: u32 = 6;
 

@@ -154,6 +154,7 @@ pub mod model {
         WorkerInfo, WorkerLimits, WorkerState, has_labels,
     };
     module! { access = chrono_flow_model::rights::access: Grant, Rights, Role }
+    pub use chrono_flow_model::jobs::request::Signing;
     pub use chrono_flow_model::{GrantedJob, Permit, Permits, Reach, Sponsor};
     module! { actor = chrono_flow_model::rights::actor: LOCAL, NOBODY, SOMEBODY, distinct, looks_like, of_target }
     module! { audit = chrono_flow_model::rights::audit: AuditRecord, changed }

@@ -55,7 +55,7 @@ impl Base {
         let base = base.filter(|(name, _)| !own.contains_key(name)).map(|(name, value)| (name, value.into()));
         let mut all: Vec<(String, EnvValue)> = base.collect();
         all.extend(own.into_iter().map(|(name, value)| (name.clone(), value)));
-        all.extend(launch.spec.http.iter().flat_map(|request| http_request::variables(request)));
+        all.extend(http_request::variables(&launch.spec));
         if launch.spec.http.is_some() && Old::Proxy.is_on() {
             all.push((compat::VARIABLE.to_owned(), Old::Proxy.name().into()));
         }

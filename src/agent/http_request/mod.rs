@@ -1,14 +1,14 @@
-//! Runs HTTP jobs. A request runs as a separate process: the same executable with a hidden subcommand. So timeouts, output, cancellation
-//! and limits work as for any command.
+//! Runs HTTP jobs. A request has output and an exit code, so the rest of the worker treats it like a command.
 //!
-//! - `process` is this process, and `redirect` has its rules for redirects.
-//! - `secrets` passes the secrets of a request to it, and finds the texts to mask. `report` passes the reason for a failure back.
+//! - `exchange` is one request. Most run in a shared process (`guardian::requests`), and the others in a `process` of their own.
+//! - `secrets` passes secrets and values to a request, and finds the texts to mask. `report` passes the reason for a failure back.
 
+mod exchange;
 mod process;
-mod redirect;
 mod report;
 mod secrets;
 
+pub(super) use exchange::{Clients, Sink, exchange};
 pub use process::{SUBCOMMAND, encode, run_process};
 pub(super) use report::Report;
 pub(super) use secrets::{credentials, variables};

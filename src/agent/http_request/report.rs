@@ -6,14 +6,6 @@ use chrono_flow_model::runs::ending::{is_of_request, of_request};
 /// A longer line is cut.
 const LINE_BYTES_MAX: usize = 500;
 
-/// The line for a status that is not expected.
-pub(super) fn of_status(status: hyper::StatusCode, expected: &[u16]) -> String {
-    let name = status.canonical_reason().map(|name| format!(" {name}")).unwrap_or_default();
-    let expected: Vec<String> = expected.iter().map(u16::to_string).collect();
-    let expected = if expected.is_empty() { "200 to 299".to_owned() } else { expected.join(", ") };
-    of_request(format_args!("{}{name} (expected status: {expected})", status.as_u16()))
-}
-
 /// The line for a request without a whole response.
 pub(super) fn of_failure(why: &str) -> String {
     of_request(format_args!("request failed: {why}"))

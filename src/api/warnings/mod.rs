@@ -3,12 +3,13 @@
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
 //! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
-//! - `parameters`: one that may be missing in a path.
+//! - `parameters`: one that may be missing in a path. `expansion`: those of a request.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
 
 mod action;
 mod deadline;
+mod expansion;
 mod parameters;
 mod passwords;
 mod script;
@@ -31,6 +32,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     let mut all = action::warnings(spec);
     all.extend(action::idle_hides_failure(spec));
     all.extend(parameters::in_path(spec));
+    all.extend(expansion::warning(spec));
     all.extend(secrets::unknown(spec, around));
     all.extend(times::of_schedule(job, agenda.as_ref(), now));
     all.extend(times::catch_up_defeated(job, now));

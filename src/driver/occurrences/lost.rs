@@ -6,11 +6,12 @@ use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_engine::notify_queue::GIVE_UP_MS;
-use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand};
+use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand, PastTimer};
 use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::runs::response::FINAL_NOTE;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Cause, Concern, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs};
-use chrono_flow_store::RunFilter;
+use chrono_flow_model::{Cause, Concern, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, TimerName, Trigger, UnixMs, Verdict};
+use chrono_flow_store::{RunFilter, is_unsuccessful};
 
 use super::reader::Reader;
 
@@ -28,9 +29,10 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let now = inner.clock.wall();
     // A first watermark that is further ahead comes from a wrong clock (PROTOCOL H4).
     let is_early = (now - WORKERS_COME_MS..=inner.settings.staged_up_to(now)).contains(&begun_after);
-    if is_early || ledger.health().is_recalling() || ledger.unknown_until().is_some() {
+    if is_early || ledger.health().is_recalling() || ledger.unknown_until().is_some() || ledger.timers().unsettled_up_to().is_some() {
         return Ok(());
     }
+    recall_timers(inner, ledger.restored().and_then(|restored| restored.resumed_after).unwrap_or(begun_after)).await?;
     let mut times = Reader::strict(inner).open_at_backup().await?;
     // A restored ledger begins at its backup, and decides the later fires itself.
     if ledger.restored().is_none() && !mutation::is(Mutation::LeavesGaps) {
@@ -55,6 +57,35 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Hands in the timers and deliveries that were due up to this time, and are not done. A new leader goes on where the last one was.
+async fn recall_timers(inner: &EngineState, until: UnixMs) -> anyhow::Result<()> {
+    let mut after = inner.shared.current().recalled_timer().unwrap_or(TimerName::before(JobId(0), UnixMs::MIN));
+    loop {
+        let mut reader = Reader::strict(inner);
+        let mut names = inner.store.unsuccessful_timers(&after, TIMES_AT_ONCE as u32).await?;
+        let Some(last) = names.last().cloned() else { return Ok(()) };
+        names.retain(|name| name.due <= until);
+        let mut timers = Vec::new();
+        for family in reader.families_of(names.clone()).await? {
+            // Several steps can lead to one flow, which must count once.
+            let first = family.runs.iter().filter(|run| is_unsuccessful(run)).filter_map(TimerName::of).min();
+            let Some((first, root)) = first.filter(|first| names.contains(first)).zip(family.occurrences.first()) else { continue };
+            for it in &family.occurrences {
+                // A run that a worker has brought counts until its end, which finds its key only in the digest.
+                let verdict = if reader.ledger.is_adopted(it.run_id) { Verdict::NO_RECORD } else { it.verdict() };
+                if verdict.leaves_timer_undone() {
+                    timers.push(PastTimer { root: root.job_id, key: first.key.clone(), run: row_to_tell(&family, it), verdict });
+                }
+            }
+        }
+        if !timers.is_empty() {
+            let recall = OccurrenceCommand::RecallTimers { up_to: (last.job, last.due, last.key.clone()), timers };
+            inner.proposer.propose(vec![Command::Occurrence(recall)]).await?;
+        }
+        after = last;
+    }
+}
+
 impl Reader<'_> {
     /// The roots and due times of the runs that a restore has recorded as unknown.
     async fn open_at_backup(&self) -> Result<BTreeSet<(JobId, UnixMs)>, EngineError> {
@@ -71,7 +102,7 @@ impl Reader<'_> {
         let since = self.inner.store.deleted_up_to().await?.map(|cut_at| cut_at + 1);
         let mut times = BTreeSet::new();
         for root in self.ledger.roots() {
-            let query = OccurrenceQuery { job: Some(root), since, limit: OCCURRENCES_MAX, ..OccurrenceQuery::default() };
+            let query = OccurrenceQuery { since, limit: OCCURRENCES_MAX, ..OccurrenceQuery::without_timers(root) };
             let mut newest = self.page(&query).await?.occurrences;
             // A backup names its open runs. So a lost flow behind a success is from an earlier restore, which has told it.
             if self.ledger.restored().is_some() {
@@ -91,6 +122,7 @@ impl Reader<'_> {
         failed.any(|run| {
             run.finished_at < Some(founded_at)
                 && run.attempt < attempts_max(run)
+                && !run.error.as_ref().is_some_and(|error| error.ends_with(FINAL_NOTE))
                 && family.runs.iter().all(|it| it.retry_of != Some(run.id))
         })
     }
@@ -112,6 +144,7 @@ impl Reader<'_> {
         for family in self.families_at(all).await? {
             let has_lost_retry = self.has_lost_retry(&family);
             let is_untold = |it: &&Occurrence| match it.result {
+                _ if it.key.is_some() => false,
                 OccurrenceResult::Unknown => true,
                 OccurrenceResult::Failed => has_lost_retry || self.may_have_waited(&family, it),
                 _ => it.verdict().concern() == Concern::Missed && !self.ledger.is_step(it.job_id) && self.may_have_waited(&family, it),
@@ -123,17 +156,22 @@ impl Reader<'_> {
                     continue;
                 }
                 let is_overtaken = self.newest_done(it.job_id, Some(it.due_at)).await?.is_some();
-                let mut run = own.cloned().unwrap_or_else(|| without_row(it));
-                if it.result == OccurrenceResult::Failed && it.step.is_some() {
-                    run =
-                        Run { state: RunState::Failed, error: Some("a later step failed".into()), exit_code: None, worker_id: None, ..run };
-                }
+                let run = row_to_tell(&family, it);
                 work.push(LostWork { run, verdict: it.verdict(), is_manual: it.is_manual, is_partial: it.is_partial, is_overtaken });
             }
         }
         work.sort_by_key(|it| (it.run.scheduled_at, self.ledger.is_step(it.run.job_id)));
         Ok(work)
     }
+}
+
+/// The run that stands for an occurrence in a message.
+fn row_to_tell(family: &Family, it: &Occurrence) -> Run {
+    let run = family.run(it.run_id).filter(|run| run.job_id == it.job_id).cloned().unwrap_or_else(|| without_row(it));
+    if it.result == OccurrenceResult::Failed && it.step.is_some() {
+        return Run { state: RunState::Failed, error: Some("a later step failed".into()), exit_code: None, worker_id: None, ..run };
+    }
+    run
 }
 
 /// Stands in for the run of a step. It has the id of its root's.

@@ -54,6 +54,7 @@ fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
         return None;
     }
     let text = ledger.priority_max(head.name).map_or_else(|| assigned.job.text(), |max| assigned.job.text().with_priority_up_to(max));
+    let text = text.with_idempotency_key(ledger.idempotency_key(run.id));
     Some(Stage {
         run: run.id,
         epoch: run.epoch,

@@ -7,7 +7,8 @@ use crate::command::{Closing, Effect, Reply, Request};
 use crate::groups::GroupId;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun, RequestResult};
-use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::level::{OCCURRENCES, REQUESTS};
+use chrono_flow_model::runs::response::{FINAL_NOTE, UnexpectedStatus};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Backfill, Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
@@ -94,6 +95,8 @@ impl Ledger {
     /// B5).
     pub(super) fn take_in(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) {
         let recalled = run.recalled.filter(|_| !mutation::is(Mutation::RelaunchesRecalled));
+        let waits = self.outlasts_pause(run.id) && !mutation::is(Mutation::PauseDropsTimer);
+        let recalled = recalled.filter(|reason| *reason != Reason::Paused || !waits);
         // The job of a run from another ledger may not exist here.
         let recalled = recalled.or_else(|| (!self.jobs.contains_key(&run.job)).then_some(Reason::Deleted));
         match (run.cancel, recalled) {
@@ -102,7 +105,10 @@ impl Ledger {
             (None, None) => {
                 self.flows.free_locks(run);
                 self.free_place(run);
-                self.change_run(turn, run.id, |run| run.assigned = None);
+                self.change_run(turn, run.id, |run| {
+                    run.assigned = None;
+                    run.recalled.take_if(|_| waits);
+                });
                 // The run of a backfill now gives way to the fires that have waited for it (PROTOCOL J5).
                 turn.touch(Effect::Waiting(run.job));
             }
@@ -136,17 +142,22 @@ impl Ledger {
         let is_adopted = self.is_adopted(run.id);
         match &next {
             Next::Quarantine => outcome.reason = Some(Reason::Quarantined),
-            Next::Attempt(next) => self.note_failed_worker(run, next.id),
+            Next::FinalStatus => outcome.error.get_or_insert_default().push_str(FINAL_NOTE),
+            Next::Attempt { next, key } => {
+                self.note_failed_worker(run, next.id);
+                self.work.idempotency_keys.extend(key.map(|key| (next.id, key)));
+            }
             Next::Nothing => {}
         }
         self.end(turn, run, &outcome);
-        if let Next::Attempt(next) = next {
+        if let Next::Attempt { next, .. } = next {
             if let Some(parameters) = parameters {
                 self.parameters.insert(next.id, parameters);
             }
             self.work.adopted.extend(is_adopted.then_some((next.id, ())));
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
             self.flows.note_retry(run.id, next.id);
+            self.timers.hand_on(run.id, next.id);
             Ends(self).defer(turn, run.id, next.id);
             self.inherit_backfill(run.id, next.id, run.scheduled_at);
             self.open(turn, *next, None);
@@ -235,26 +246,44 @@ impl Ledger {
 
     // ---- retries
 
+    /// The idempotency key of an open run, if it is not its own id (PROTOCOL D2).
+    pub fn idempotency_key(&self, run: RunId) -> Option<RunId> {
+        self.work.idempotency_keys.get(&run).copied()
+    }
+
     /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
-    /// manual runs.
+    /// manual runs and timers.
     fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
         let job = (is_repeated && run.cancel.is_none() && !self.is_stray(run)).then(|| self.jobs.get(&run.job)).flatten();
-        let is_on = |job: &&PackedJob| run.is_by_hand || !self.is_paused(job, outcome.finished_at) || mutation::is(Mutation::RetriesPaused);
+        let ignores_pause = || run.is_by_hand || self.outlasts_pause(run.id) || mutation::is(Mutation::RetriesPaused);
+        let is_on = |job: &&PackedJob| ignores_pause() || !self.is_paused(job, outcome.finished_at);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
         // Below level 7, a pause also counts when it is over.
         let is_recalled = run.recalled.is_some_and(|reason| reason != Reason::Paused || self.level() < OCCURRENCES);
-        let Some((losses, wait_ms)) = waits(run, self.flows.attempts_before(run.id), is_recalled, outcome, &spec) else {
+        let Some((losses, mut wait_ms)) = waits(run, self.flows.attempts_before(run.id), is_recalled, outcome, &spec) else {
             // A command that crashes its workers must not move to another one.
             let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
             return if is_loss { Next::Quarantine } else { Next::Nothing };
         };
+        let mut key = None;
+        if let Some(request) = spec.http.as_ref().filter(|_| self.level() >= REQUESTS) {
+            let response = UnexpectedStatus::of(outcome);
+            if response.is_some_and(|it| request.final_status.contains(&it.status)) {
+                return Next::FinalStatus;
+            }
+            let asked_s = response.and_then(|it| it.retry_after_s).filter(|_| request.obey_retry_after).unwrap_or(0);
+            wait_ms = wait_ms.max(i64::from(asked_s.min(spec.retry.max_backoff_s)) * 1_000);
+            // Servers store a definite failure under its key, and would only repeat it.
+            let earlier = self.idempotency_key(run.id);
+            key = response.is_none_or(|it| it.leaves_doubt(earlier.is_some())).then(|| earlier.unwrap_or(run.id));
+        }
         // A snapshot can contain any number.
         let attempt = run.attempt.saturating_add(1);
         let is_fire = !run.is_by_hand && run.retry_of.is_none() && !self.is_released(run.id);
         let id = if is_fire { self.second_id(run) } else { retry_id(run.scheduled_at, run.id, attempt) };
         let due = self.due_by(run.job, run.scheduled_at);
-        Next::Attempt(Box::new(OpenRun {
+        let next = Box::new(OpenRun {
             id,
             trigger: Trigger::Retry,
             retry_of: Some(run.id),
@@ -265,13 +294,20 @@ impl Ledger {
             epoch: 0,
             recalled: None,
             ..run.clone()
-        }))
+        });
+        Next::Attempt { next, key }
     }
 }
 
 enum Next {
     Nothing,
-    Attempt(Box<OpenRun>),
+    /// `key` is the idempotency key that its request keeps.
+    Attempt {
+        next: Box<OpenRun>,
+        key: Option<RunId>,
+    },
+    /// Attempts are left, but the response is in `http.final_status`.
+    FinalStatus,
     /// The run was lost with its worker too often.
     Quarantine,
 }

@@ -3,7 +3,7 @@
 //! - Configuration: `changes` of jobs and settings, the `import` into a new ledger, `invitations`, and the `audit` of all these.
 //! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
 //! - `flows` opens runs after others, splits them into parts, and checks their locks. `policies` checks the limits of their folders.
-//! - `calendars` moves and skips fires, and opens runs for past instants.
+//! - `calendars` moves and skips fires, and opens runs for past instants. `timers` opens those that applications have asked for.
 //! - `occurrences` judges the work that has ended, and repairs it.
 //! - `notifications` creates messages about them, and `monitors` those for PagerDuty and Healthchecks.
 //! - `forgive` lifts the wait after a wrong clock. `hold` keeps a restored cluster from running anything.
@@ -24,6 +24,7 @@ pub(super) mod occurrences;
 mod parameters;
 mod policies;
 mod sessions;
+pub(super) mod timers;
 mod turn;
 
 use std::collections::BTreeSet;
@@ -56,6 +57,7 @@ impl Ledger {
             let before = matches!(commands.peek(), Some(Command::Audit(_))).then(|| self.before(&command));
             let reply = self.apply_one(&mut turn, command);
             self.settle(&mut turn);
+            self.end_timers(&mut turn);
             replies.push(reply);
             if let Some(before) = before
                 && let Some(Command::Audit(asked)) = commands.next()
@@ -113,6 +115,7 @@ impl Ledger {
             Command::Calendar(command) => self.apply_calendar(turn, command),
             Command::Occurrence(command) => self.apply_occurrence(turn, command),
             Command::Secret(command) => self.apply_secret(turn.index, command),
+            Command::Timer(command) => self.apply_timer(turn, command),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.
@@ -178,12 +181,13 @@ impl Ledger {
         if outcome.state == RunState::Succeeded && self.has_lost_flow(run, &row) {
             row.reason = Some(Reason::FlowLost);
         }
+        self.note_timer_run(turn, run, outcome);
         self.note_end(turn, run, outcome);
         self.cover_wrongly(turn, run);
         if self.membership(run.id).is_none() {
             self.note_lone_end(turn, run, outcome);
         }
-        if self.parameters.contains_key(&run.id) || run.job(self).is_some_and(PackedJob::may_have_parameters) {
+        if self.parameters.contains_key(&run.id) || run.job(self).is_some_and(PackedJob::may_have_parameters) || self.is_of_timer(run.id) {
             self.keep_parameters(run.id);
         }
         if self.work.adopted.contains_key(&run.id) {
@@ -191,6 +195,7 @@ impl Ledger {
         }
         if run.trigger == Trigger::Retry {
             self.work.failed_on.remove(&run.id);
+            self.work.idempotency_keys.remove(&run.id);
         }
         self.forget_early(run.id);
         self.free_place(run);
@@ -329,6 +334,8 @@ impl Ledger {
             | Trigger::FanOut
             | Trigger::Resume
             | Trigger::Backfill
+            | Trigger::Timer
+            | Trigger::Hook
             | Trigger::Repeat
             | Trigger::MarkDone => false,
             Trigger::Retry => self.rounds().any(|round| {

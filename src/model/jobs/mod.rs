@@ -11,7 +11,7 @@ pub mod folder;
 pub mod namer;
 pub mod order;
 pub mod parameters;
-mod request;
+pub mod request;
 pub mod revision;
 pub mod rules;
 pub mod sparse;

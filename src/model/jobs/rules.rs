@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::{Action, EnvValue, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
+use crate::{Action, EnvValue, JobSpec, Misfit, Retry, UnixMs, WhenClosed};
 
 use super::parameters::{self, Parameters};
 
@@ -46,9 +46,7 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
         if spec.stdin.is_some() {
             return Err(Misfit::value("stdin", "a job with `http`", "`http.body`"));
         }
-        if request.has_body() && matches!(request.method, Method::Get | Method::Head) {
-            return Err(Misfit::value("http.method", "a request with a body", "`POST`, `PUT`, `PATCH`, `DELETE`"));
-        }
+        request.check()?;
     }
     Ok(())
 }

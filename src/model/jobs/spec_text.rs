@@ -16,8 +16,9 @@ use serde_json::{Map, Value};
 
 use crate::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABLE};
 use crate::level::OCCURRENCES;
-use crate::{EnvValue, JobId, JobSpec, Need, Overlap};
+use crate::{EnvValue, JobId, JobSpec, Need, Overlap, RunId};
 
+use super::request::{KEY_HEADER, KEY_VARIABLE};
 use super::{parameters, sparse};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +50,7 @@ fn object(spec: Value) -> Result<Map<String, Value>, serde_json::Error> {
 fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     let of_overlap = if spec.overlap == Overlap::QueueAll { 3 } else { 1 };
     let of_env = if spec.env.values().any(EnvValue::is_secret) { 3 } else { 1 };
-    let of_http = if spec.http.as_ref().is_some_and(|request| !request.secrets.is_empty()) { 4 } else { 1 };
+    let of_http = spec.http.as_ref().map_or(1, |request| request.level());
     let of_edges = if spec.is_final_step() { OCCURRENCES } else { 1 };
     let of_parameters = if spec.declared().have_rules() { crate::level::TEAMS } else { 1 };
     let of_schedule = if spec.schedule.as_deref().is_some_and(has_separators) { 6 } else { 1 };
@@ -203,6 +204,22 @@ impl SpecText {
         let Ok(mut spec) = self.read() else { return self.clone() };
         parameters.iter().for_each(|(name, value)| parameters::fill(&mut spec.parameters, &mut spec.parameter_rules, name, value));
         self.replacing(&spec).unwrap_or_else(|_| self.clone())
+    }
+
+    /// The job for a retry whose request keeps the key of an earlier attempt.
+    #[doc(hidden)]
+    pub fn with_idempotency_key(self, key: Option<RunId>) -> SpecText {
+        let keyed = key.and_then(|key| {
+            let mut spec = self.read().ok()?;
+            let request = spec.http.as_mut()?;
+            // Workers below level 7 don't know the variable, but send the header.
+            if !request.has_header(KEY_HEADER) {
+                request.headers.insert(KEY_HEADER.into(), key.to_string());
+            }
+            parameters::fill(&mut spec.parameters, &mut spec.parameter_rules, KEY_VARIABLE, &key.to_string());
+            self.replacing(&spec).ok()
+        });
+        keyed.unwrap_or(self)
     }
 
     /// The text with a key that is no field of a job, for workers of this level.

@@ -3,7 +3,7 @@
 use crate::{Cause, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
 
 /// A format: stored runs and the reports of workers have no other sign that a run was a request.
-const REQUEST_MARK: &str = "HTTP ";
+pub(super) const REQUEST_MARK: &str = "HTTP ";
 
 pub fn sentence(run: &Run) -> String {
     let took = match (run.started_at, run.finished_at) {

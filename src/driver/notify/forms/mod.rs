@@ -9,14 +9,11 @@ mod parts;
 mod slack;
 mod teams;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use hmac::{Hmac, Mac};
 use serde_json::json;
-use sha2::Sha256;
 use url::Url;
 
 use chrono_flow_model::notifications::target::read_key;
+use chrono_flow_model::secrets::signature;
 use chrono_flow_model::{TargetKind, UnixMs};
 
 use super::letter::Letter;
@@ -44,9 +41,9 @@ pub fn post(kind: TargetKind, url: Option<&str>, key: Option<&str>, letter: &Let
 fn webhook(url: &str, key: Option<&str>, letter: &Letter, now: UnixMs) -> Result<Post, String> {
     let mut post = Post::json(url, &json!({"type": letter.kind, "timestamp": letter.at, "data": letter}));
     let (id, seconds) = (letter.id.to_string(), now.0.div_euclid(1_000));
-    post.headers.extend([("webhook-id", id.clone()), ("webhook-timestamp", seconds.to_string())]);
+    post.headers.extend([(signature::ID, id.clone()), (signature::TIMESTAMP, seconds.to_string())]);
     if let Some(key) = key {
-        post.headers.push(("webhook-signature", sign(key, &id, seconds, &post.body)?));
+        post.headers.push((signature::SIGNATURE, sign(key, &id, seconds, &post.body)?));
     }
     Ok(post)
 }
@@ -54,9 +51,7 @@ fn webhook(url: &str, key: Option<&str>, letter: &Letter, now: UnixMs) -> Result
 /// Standard Webhooks 1.0.
 fn sign(key: &str, id: &str, seconds: i64, body: &str) -> Result<String, String> {
     let key = read_key(key).ok_or("the `key` is not valid; allowed: `whsec_` and base64")?;
-    let mut mac = Hmac::<Sha256>::new_from_slice(&key).map_err(|error| error.to_string())?;
-    mac.update(format!("{id}.{seconds}.{body}").as_bytes());
-    Ok(format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes())))
+    Ok(signature::sign(&key, id, seconds, body.as_bytes()))
 }
 
 /// The environment for a job that is the target of notifications.

@@ -97,6 +97,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                     dl.facts data-live="facts" {
                         dt { "Due" } dd { (clock.with_day(run.scheduled_at)) }
                         dt { "Started by" } dd { (started_by(page)) }
+                        @if let Some(key) = &run.key { dt { "Key" } dd { code.parameters { bdi { (key) } } } }
                         @if let Some(id) = run.backfill_id { dt { "Backfill" } dd { a href=(backfills::runs_link(id)) { "Its progress and its runs" } } }
                         @if let Some(worker) = &run.worker_id { dt { "Worker" } dd { bdi { (worker) } } }
                         @if let Some(cpu_ms) = run.cpu_ms {
@@ -185,9 +186,8 @@ fn work(spec: &JobSpec) -> Markup {
 fn request(http: &HttpRequest) -> String {
     let secret = |part: RequestPart| http.secrets.get(&part).map(|name| format!("(the secret {name})"));
     let url = secret(RequestPart::Url).unwrap_or_else(|| url_without_secrets(&http.url));
-    let of_secrets = http.secrets.keys().filter_map(|part| if let RequestPart::Header(name) = part { Some(name) } else { None });
     let header = |name: &String| format!("\n{name}: {}", secret(RequestPart::Header(name.clone())).as_deref().unwrap_or("***"));
-    let headers: String = http.headers.keys().chain(of_secrets).map(header).collect();
+    let headers: String = http.headers.keys().chain(http.secret_headers()).map(header).collect();
     let body = if http.has_body() { "\n\n(with a body)" } else { "" };
     format!("{} {url}{headers}{body}", format!("{:?}", http.method).to_uppercase())
 }

@@ -24,10 +24,15 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("exec", "Program and arguments", "", "The program on the first line, then one argument on each line. No shell reads them, so they need no quotes."),
     ("http.url", "Address", "https://", "For a secret, type the name of its file on the worker."),
     ("http.method", "Method", "", ""),
-    ("http.headers", "Headers", "", "`Idempotency-Key` is the id of the run, unless you set it."),
+    ("http.headers", "Headers", "", "Each request also has `Idempotency-Key`, and headers that name its run."),
     ("http.body", "Body", "", "Without a `Content-Type`, valid JSON is sent as JSON, and everything else as plain text."),
     ("http.expect_status", "Good statuses", "200 to 299", "Such as `200, 404`."),
     ("http.follow_redirects", "Follow redirects", "", "Up to 10 of them."),
+    ("http.final_status", "Final statuses", "none", "No retry follows these, such as `400, 410`."),
+    ("http.obey_retry_after", "Obey Retry-After", "", "The server can lengthen the pause before a retry."),
+    ("http.sign.secret", "Sign with secret", "no signature", "The name of a secret with a key for Standard Webhooks."),
+    ("http.expand", "Fill in parameters", "", "Replaces `${NAME}` in path, query, headers and body."),
+    ("http.reuse_connection", "Reuse connections", "", "Faster, but a run fails if the server is just closing one."),
     ("worker_selector", "Labels that a worker must have", "", "To run on every matching worker, open “Fan-out” below."),
     ("notify.to", "Targets", "Nobody", ""),
     ("notify.on", "Events", "No event", ""),
@@ -61,7 +66,8 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("catch_up_window_s", "Catch up within", "", "Older runs stay missed."),
     ("catch_up_max", "Runs to catch up on", "", "At most, if all catch up."),
     ("env", "Environment variables", "", "For a secret, type the name of its file in the `--secrets-dir` of the worker."),
-    ("parameters", "Parameters", "", "Variables that a run by hand or an earlier step can set. A rule has lines such as `type: date`, with `type`, `required`, \
+    ("parameters", "Parameters", "", "Variables that a run by hand, a timer, a hook or an earlier step can set. \
+        A rule has lines such as `type: date`, with `type`, `required`, \
          `default`, `choices`, `pattern` and `description`."),
     ("user", "Run as the user", "The first allowed one", "The worker must allow it with `--run-as`."),
     ("working_dir", "Working directory", "The worker chooses", "With `--run-as`, the default is the user’s home."),
@@ -77,7 +83,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("labels", "Labels", "", "You can find jobs by their labels."),
     ("starts_at", "No runs before", "", ""),
     ("ends_at", "No runs from", "", ""),
-    ("is_enabled", "Active or paused", "", "A paused job runs only by hand."),
+    ("is_enabled", "Active or paused", "", "A paused job runs only by hand. Its timers wait."),
 ];
 
 /// The path of a field, one of its values, and the words for it.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, LOCATION, TRANSFER_ENCODING};
 use hyper::{Method, StatusCode};
+use percent_encoding::{CONTROLS, percent_encode};
 use url::Position;
 
 use chrono_flow_platform::net::{Address, Cause, Failure, Request};
@@ -28,11 +29,12 @@ impl Redirects {
         let Some(location) = headers.get(LOCATION).filter(|location| status.is_redirection() && !location.is_empty()) else {
             return Ok(None);
         };
-        let location = String::from_utf8_lossy(location.as_bytes());
+        // The bytes beyond ASCII need not be UTF-8.
+        let location = percent_encode(location.as_bytes(), CONTROLS).to_string();
         // Joining would encode some characters differently, which breaks a signed URL.
         let whole = match location.strip_prefix('/') {
             Some(rest) if !rest.starts_with(['/', '\\']) => format!("{}/{rest}", &last.address.url[..Position::BeforePath]),
-            _ => location.to_string(),
+            _ => location.clone(),
         };
         let joined = || Address::parse(last.address.url.join(&location).ok()?.as_str()).ok();
         let address = Some(whole).filter(|text| text.contains("://")).and_then(|text| Address::parse(&text).ok()).or_else(joined);

@@ -1,0 +1,82 @@
+//! The response that has failed the run of an HTTP job. Pure.
+//!
+//! It travels at the start of the run's error, because [`Outcome`] is frozen in the journal, the reports and the log. So that text is a
+//! format: the ledger reads it, and workers of release 3 write it too. The server contributes only numbers to it.
+
+use super::ending::{REQUEST_MARK, of_request};
+use crate::{Outcome, RunState};
+
+const PAUSE_OPEN: &str = "Retry-After: ";
+const PAUSE_CLOSE: &str = " s, ";
+/// The ledger ends the error with this if it spares the remaining attempts.
+pub const FINAL_NOTE: &str = "; no retry, because of `http.final_status`";
+
+/// A whole response whose status the job does not expect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UnexpectedStatus {
+    pub status: u16,
+    pub retry_after_s: Option<u32>,
+}
+
+impl UnexpectedStatus {
+    /// The error of the run. `name` is the standard name of the status, or empty.
+    pub fn error(self, name: &str, expected: &[u16]) -> String {
+        let status = format!("{} {name}", self.status);
+        let pause = self.retry_after_s.map(|seconds| format!("{PAUSE_OPEN}{seconds}{PAUSE_CLOSE}")).unwrap_or_default();
+        let expected: Vec<String> = expected.iter().map(u16::to_string).collect();
+        let expected = if expected.is_empty() { "200 to 299".to_owned() } else { expected.join(", ") };
+        of_request(format_args!("{} ({pause}expected status: {expected})", status.trim_end()))
+    }
+
+    /// None if the run has ended in another way.
+    pub fn of(outcome: &Outcome) -> Option<UnexpectedStatus> {
+        let error = outcome.error.as_deref().filter(|_| outcome.state == RunState::Failed)?;
+        let (status, rest) = error.strip_prefix(REQUEST_MARK)?.split_once(' ')?;
+        let pause = || rest.split_once(PAUSE_OPEN)?.1.split_once(PAUSE_CLOSE)?.0.parse().ok();
+        Some(UnexpectedStatus { status: status.parse().ok()?, retry_after_s: pause() })
+    }
+
+    /// Whether the server may have done the work under this idempotency key all the same. `is_repeat`: an earlier attempt had the key.
+    pub fn leaves_doubt(self, is_repeat: bool) -> bool {
+        match self.status {
+            // A gateway answers for a server that may still be working.
+            502..=504 => true,
+            // "The first request is still running" and "not now" don't say how that one has ended.
+            409 | 429 => is_repeat,
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+    use crate::UnixMs;
+
+    fn read(error: &str) -> Option<UnexpectedStatus> {
+        UnexpectedStatus::of(&Outcome { error: Some(error.into()), ..Outcome::unstarted(RunState::Failed, None, UnixMs(0)) })
+    }
+
+    #[test]
+    fn the_errors_of_workers_keep_their_meaning() {
+        assert_eq!(read("HTTP 410 Gone (expected status: 200 to 299)"), Some(UnexpectedStatus { status: 410, retry_after_s: None }));
+        assert_eq!(
+            read("HTTP 599 (Retry-After: 7 s, expected status: 200)"),
+            Some(UnexpectedStatus { status: 599, retry_after_s: Some(7) })
+        );
+        assert_eq!(read("HTTP request failed: the response with status 410 is cut off"), None);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+
+        #[test]
+        fn a_response_reads_back(status in 100..1000_u16, retry_after_s: Option<u32>, name in "[A-Za-z' ]{0,9}", expected: Vec<u16>) {
+            let response = UnexpectedStatus { status, retry_after_s };
+            prop_assert_eq!(read(&response.error(&name, &expected)), Some(response));
+        }
+    }
+}
