@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
 use chrono_flow_model::jobs::folder::top_of;
+use chrono_flow_model::level::TIMERS;
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
@@ -18,6 +19,7 @@ use super::gate::{self, Coming, Gate, Leader};
 pub use super::placement::MANUAL_WAIT_MS;
 use super::placement::{self, Fleet, FleetIndex};
 use super::policy::{self, Span};
+use super::release::{self, Releases};
 use super::staging::Staging;
 use super::timers::Timers;
 use super::timers::parsed::ParsedJobs;
@@ -91,6 +93,7 @@ pub struct Core {
     unassigned_rest: Range<UnixMs>,
     /// Those that wait for more than a worker.
     gate: Gate,
+    releases: Releases,
     /// The orders for each worker.
     pub staging: Staging,
     /// Workers that had due runs waiting at the last check. Other workers get new runs first.
@@ -124,6 +127,7 @@ impl Core {
             unassigned_starts: BTreeMap::new(),
             unassigned_rest: UnixMs::MIN..UnixMs::MIN,
             gate: Gate::default(),
+            releases: Releases::new(settings.lookahead_ms, ledger),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
             waiting_folders: BTreeSet::new(),
@@ -165,6 +169,7 @@ impl Core {
                 }
                 Effect::Run(id) => self.look_at_run(ledger, id),
                 Effect::Waiting(id) => {
+                    self.releases.look_at_job(ledger, id);
                     self.rulings.extend(ledger.waiting_of(id).next().map(|_| id));
                     let is_awaited = ledger.ties(id).is_some() || ledger.is_needed(id) || ledger.has_run_limit(id);
                     if is_awaited || ledger.backfills_of(id).next().is_some() {
@@ -220,6 +225,7 @@ impl Core {
             self.unassigned.insert((run.start_at, id));
             self.unassigned_starts.insert(id, run.start_at);
         }
+        self.releases.look_at_run(id, run.map(|run| &**run));
         self.staging.look_at(id, run.map(|run| &**run));
     }
 
@@ -246,12 +252,14 @@ impl Core {
             return TurnCommands { first: Some(rewind), takes_changes: false, others: Vec::new() };
         }
         let beyond = self.beyond(now);
-        let first = self.decide(ledger, now, has_changes.then_some(beyond), fleet);
+        let release = self.releases.plan(ledger, now, fleet, if self.is_full(ledger) { 0 } else { self.settings.fates_max });
+        // The watermark covers the runs of timers, too. So it shows if a wrong clock has opened them (PROTOCOL H4).
+        let first = self.decide(ledger, now, (has_changes || release.is_some()).then_some(beyond), fleet);
         let takes_changes = match &first {
             Some(decide) => decide.decision().is_some_and(|decide| decide.part.is_none()),
             None => ledger.has_begun() && ledger.half().is_none() && ledger.watermark() >= beyond,
         };
-        let mut others = Vec::new();
+        let mut others = Vec::from_iter(release.into_iter().chain(release::forget(ledger, now, self.settings.skew_ms_max)));
         self.plan_not_started(ledger, now, &mut others);
         self.plan_rulings(ledger, now, fleet, &mut others);
         self.plan_unassigned(ledger, now, fleet, &mut others);
@@ -275,13 +283,16 @@ impl Core {
         let ruling = self.rulings_at.first().map(|(at, _)| *at);
         let start = self.unassigned.range((planned_at + ahead + 1, RunId(uuid::Uuid::nil()))..).next().map(|(at, _)| *at - ahead);
         let rest = Some(&self.unassigned_rest).filter(|rest| rest.start < planned_at).map(|rest| rest.end);
-        [timer, ruling, start, rest, self.gate.wake_at()].into_iter().flatten()
+        let release = self.releases.wake_at().filter(|_| !self.is_full(ledger));
+        [timer, ruling, start, rest, self.gate.wake_at(), release, release::forget_at(ledger, self.settings.skew_ms_max)]
+            .into_iter()
+            .flatten()
     }
 
     /// Whether `plan` may look at the workers.
     #[doc(hidden)]
     pub fn needs_fleet(&self, ledger: &Ledger, now: UnixMs, has_changes: bool) -> bool {
-        let decides = self.has_due(ledger, now) || has_changes && ledger.watermark() < self.beyond(now);
+        let decides = self.has_due(ledger, now) || self.releases.has_due(now) || has_changes && ledger.watermark() < self.beyond(now);
         let rules = !self.rulings.is_empty() || self.rulings_at.first().is_some_and(|(at, _)| *at <= now);
         decides || rules || self.unassigned.first().is_some_and(|(at, _)| *at <= now + self.settings.lookahead_ms) || !self.gate.is_empty()
     }
@@ -336,8 +347,8 @@ impl Core {
             looks += runs.len();
             // Behind the runs of other folders, a late run gets its turn at a full worker (PROTOCOL L3).
             let gets_turn = !self.waiting_folders.is_empty() && !self.waiting_folders.contains(top_of(&job.spec.name));
-            for run in &runs {
-                let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
+            for run in runs.iter().filter(|run| !ledger.is_held_by_pause(run, now)) {
+                let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000 && !ledger.is_of_timer(run.id);
                 if missed.contains(&run.id) && may_come {
                     continue;
                 } else if missed.contains(&run.id) {
@@ -381,6 +392,7 @@ impl Core {
         for (_, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
             let Some((job, level)) = run.job(ledger).map(|job| (job.unpack(), job.level())) else { continue };
+            let level = if ledger.is_of_timer(id) { level.max(TIMERS) } else { level };
             // A run that was assigned late is caught up on purpose, so it has no deadline.
             let has_deadline =
                 if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
@@ -525,7 +537,7 @@ fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -
             Trigger::Manual => MANUAL_WAIT_MS,
             _ => i64::from(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)) * 1000,
         };
-        now.since(run.start_at) > patience_ms
+        now.since(run.start_at) > patience_ms && !ledger.is_of_timer(run.id)
     }));
     missed
 }

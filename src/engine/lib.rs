@@ -1,7 +1,7 @@
 //! The engine decides which runs are launched, when, and on which worker, and follows them until they are recorded.
 //!
 //! - `core` plans one turn, with `timers` (the next fires), `policy` (their fates), `placement` (the worker of a run) and `staging` (the
-//!   orders for it). `gate` admits runs that wait for locks or other jobs.
+//!   orders for it). `gate` admits runs that wait for locks or other jobs. `release` opens the runs of timers and deliveries.
 //! - `leases`: what a silent worker can still do. `clock`: whether the wall clock is good. `steady`: a time that is safe for deleting.
 //! - `absence`: which absent workers are missed. `zone_rules`: the fires that new time zone data would double or lose.
 //! - `notify_queue`: the messages to send next. `query`: answers about the ledger.
@@ -21,6 +21,7 @@ pub mod notify_queue;
 pub mod placement;
 pub mod policy;
 pub mod query;
+pub mod release;
 pub mod released;
 pub mod staging;
 pub mod steady;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use chrono_flow_ledger::{Ledger, Session};
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::level::{FLOWS, level_max};
+use chrono_flow_model::level::{FLOWS, TIMERS, level_max};
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::worker::{label_of, selector_text, selects};
 use chrono_flow_model::{Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, WorkerId, WorkerLimits, has_labels};
@@ -201,7 +201,14 @@ impl Fleet {
     /// Like `choose` or `choose_with_room`, by the ties of the job. None if its runs must pass the gate.
     #[doc(hidden)]
     pub fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
-        let level = (!ledger.is_gated_job(job.id)).then(|| level_for(ledger, job.id))?;
+        self.choose_from(level_for(ledger, job.id), ledger, job, is_late)
+    }
+
+    /// The same, among the workers that have at least this level.
+    pub(super) fn choose_from(&mut self, level: u32, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
+        if ledger.is_gated_job(job.id) {
+            return None;
+        }
         if self.sessions.len() > FEW_WORKERS {
             let best = self.best(&job.spec, level.max(ledger.packed_job(job.id)?.level()))?;
             if !(is_late && best.is_full) {
@@ -256,8 +263,9 @@ impl Fleet {
 
     /// Like `choose_for`, for a run that may be a retry.
     pub(super) fn choose_for_run(&mut self, ledger: &Ledger, job: &Job, run: RunId, is_late: bool) -> Option<SessionId> {
-        let other = self.choose_other(&job.spec, ledger.failed_on(run), |health| health.level >= level_for(ledger, job.id));
-        other.or_else(|| self.choose_for(ledger, job, is_late))
+        let level = if ledger.is_of_timer(run) { TIMERS } else { level_for(ledger, job.id) };
+        let other = self.choose_other(&job.spec, ledger.failed_on(run), |health| health.level >= level);
+        other.or_else(|| self.choose_from(level, ledger, job, is_late))
     }
 
     /// The number of free slots of each worker. `due` returns how many due runs a session has.

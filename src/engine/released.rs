@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::api::{
-    AuditEnd, CalendarsApi, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, EngineApi, EngineError, FlowsApi, JobChange,
-    JobList, JobsApi, LiveOutput, Measures, Notifications, NotificationsApi, NotificationsChange, OccurrencesApi, Plan, Requester,
-    RightsApi, RunsApi, Triggered, WorkersApi,
+    AuditEnd, CalendarsApi, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, EngineApi, EngineError, FlowsApi, HooksApi,
+    JobChange, JobList, JobsApi, LiveOutput, Measures, Notifications, NotificationsApi, NotificationsChange, OccurrencesApi, Plan,
+    Requester, RightsApi, RunsApi, TimersApi, Triggered, WorkersApi,
 };
 use chrono_flow_model::{
     AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, PausedBy, Run, RunId, Token, UnixMs, WorkerId, WorkerInfo,
@@ -56,7 +56,9 @@ released_trait! {
         async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run>;
         async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Outcome<Option<LiveOutput>>;
     }
+    TimersApi {}
     FlowsApi {}
+    HooksApi {}
     CalendarsApi {}
     OccurrencesApi {}
     WorkersApi {

@@ -8,7 +8,8 @@ use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, level_max};
 use chrono_flow_model::settings::{self, Setting, SettingValue};
 
 use super::command::{
-    CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, OccurrenceCommand, Request, SecretCommand, WaitingFate,
+    CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, OccurrenceCommand, Request, SecretCommand, TimerCommand,
+    WaitingFate,
 };
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
@@ -66,6 +67,8 @@ impl Command {
                 | OccurrenceCommand::Remind { .. }
                 | OccurrenceCommand::Overdue { .. }
                 | OccurrenceCommand::NewestDone(_)
+                | OccurrenceCommand::RecallTimers { .. }
+                | OccurrenceCommand::DismissTimers { .. }
                 | OccurrenceCommand::Lost { .. }
                 | OccurrenceCommand::Gaps { .. },
             ) => OCCURRENCES,
@@ -81,6 +84,15 @@ impl Command {
             Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => chrono_flow_model::level::STAYS,
             Command::Tell(NotificationUpdate::Deadlines { .. }) => chrono_flow_model::level::OCCURRENCES,
             Command::Secret(SecretCommand::Reseal { .. } | SecretCommand::Used(_)) => chrono_flow_model::level::TEAMS,
+            Command::Timer(
+                TimerCommand::Change(_)
+                | TimerCommand::Release { .. }
+                | TimerCommand::Forget { .. }
+                | TimerCommand::Checked { .. }
+                | TimerCommand::Settle { .. }
+                | TimerCommand::Recorded { .. }
+                | TimerCommand::Import { .. },
+            ) => chrono_flow_model::level::TIMERS,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {

@@ -23,7 +23,7 @@
 //! - `calendars`: working days, moves and skips. `backfills`: their cursors, and the last successes.
 //! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
 //! - `audit`: the records that wait for the database. `secrets`: the sealed values that jobs name.
-//! - `teams`: the indexes for the policies of folders.
+//! - `teams`: the indexes for the policies of folders. `timers`: later runs, and the deliveries of hooks.
 //! - `maps`: a map, keys and orders that make it faster and smaller.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
@@ -45,6 +45,7 @@ mod snapshot;
 mod state;
 mod teams;
 mod ties;
+mod timers;
 
 pub use backfills::OpenBackfill;
 pub use command::{
@@ -64,6 +65,10 @@ pub use apply::hold::Restored;
 pub use apply::import::SettingsOrigin;
 pub use apply::occurrences::selection::Selection;
 pub use calendars::Calendars;
-pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction, SecretCommand};
-pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, deadline};
+pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction, SecretCommand};
+pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, TimerCount, deadline};
 pub use state::SettingsMap;
+
+pub use apply::timers::runs::TimerHold;
+pub use command::{TimerChange, TimerCommand, TimerResult};
+pub use timers::{TimerNews, TimerState};

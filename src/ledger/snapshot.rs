@@ -180,7 +180,8 @@ impl Ledger {
         if mutation::is(Mutation::SnapshotWithoutHealth) {
             work.health = Default::default();
         }
-        postcard::to_extend(&(work, &self.flows.rounds), bytes).expect("the image is plain data")
+        let timers = if mutation::is(Mutation::SnapshotWithoutTimers) { &Default::default() } else { &self.timers };
+        postcard::to_extend(&(work, &self.flows.rounds, timers), bytes).expect("the image is plain data")
     }
 
     fn open_image(&self, run: &OpenRun) -> OpenImage {
@@ -212,6 +213,7 @@ impl Ledger {
         ledger.index_flows();
         ledger.index_calendars();
         ledger.count_jobs();
+        ledger.timers.index();
         Ok(ledger)
     }
 
@@ -243,7 +245,7 @@ impl Ledger {
         (ledger.forgiven, ledger.notifications.overlaps) = (image.forgiven, image.overlaps.into_iter().collect());
         if ledger.level() >= OCCURRENCES {
             let rounds: BTreeMap<RunId, Arc<Round>>;
-            (ledger.flows, ledger.past, ledger.work, rounds) = postcard::from_bytes(rest).map_err(malformed)?;
+            (ledger.flows, ledger.past, ledger.work, rounds, ledger.timers) = postcard::from_bytes(rest).map_err(malformed)?;
             ledger.flows.rounds = rounds.into_iter().collect();
         } else if ledger.level() >= CALENDARS {
             (ledger.flows, ledger.past) = postcard::from_bytes(rest).map_err(malformed)?;

@@ -27,6 +27,7 @@ use super::messages::NotificationState;
 use super::occurrences::WorkState;
 use super::packed::PackedJob;
 use super::teams::Teams;
+use super::timers::TimerState;
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
 pub type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
@@ -95,6 +96,7 @@ pub struct Ledger {
     pub(super) past: PastState,
     pub(super) work: WorkState,
     pub(super) teams: Teams,
+    pub(super) timers: TimerState,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
@@ -159,7 +161,7 @@ pub struct OpenRun {
     pub id: RunId,
     pub job: JobId,
     pub trigger: Trigger,
-    /// This run, or the first of its attempts, is a manual run or the root run of a backfill.
+    /// This run, or the first of its attempts, is a manual run, or the root run of a backfill or a timer.
     pub is_by_hand: bool,
     pub retry_of: Option<RunId>,
     pub scheduled_at: UnixMs,

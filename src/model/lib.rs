@@ -3,6 +3,7 @@
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
 //! - `occurrences`: the work of a job for one due time, and its result. `secrets`: those that the cluster stores.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
+//! - `hooks`: addresses at which other services start jobs.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
@@ -18,6 +19,7 @@ pub mod env_value;
 pub mod fates;
 pub mod flows;
 pub mod form;
+pub mod hooks;
 pub mod ids;
 pub mod input;
 pub mod jobs;
@@ -61,7 +63,7 @@ pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
 pub use occurrences::deadline::{Deadline, DeadlineState};
 pub use occurrences::health::{JobHealth, Times, Undone};
-pub use occurrences::occurrence::{CauseStep, Occurrence};
+pub use occurrences::occurrence::{CauseStep, Occurrence, TimerName};
 pub use occurrences::repair::{RepairRequest, Repaired};
 pub use rights::access::{Grant, Rights, Role};
 pub use rights::accounts::Accounts;
@@ -77,6 +79,7 @@ pub use runs::cause::Cause;
 pub use runs::flow::{Flow, JobFlow, JobStep, Part, Step};
 pub use runs::output::{OutputPart, Stream};
 pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};
+pub use runs::timer::{Timer, TimerEdit};
 pub use runs::verdict::{Concern, OccurrenceResult, Verdict};
 pub use runs::wait::{Wait, WaitKind};
 pub use time::UnixMs;

@@ -145,6 +145,19 @@ pub const BACKFILL_PARALLEL_MAX: u32 = 100;
 pub const OPEN_BACKFILLS_MAX: usize = 100;
 pub const ENDED_BACKFILLS_MAX: usize = 1_000;
 
+pub const TIMER_KEY_BYTES_MAX: usize = 200;
+/// How far the time of a new timer may be in the past, and in the future.
+pub const TIMER_PAST_MS: i64 = 10 * 60_000;
+pub const TIMER_AHEAD_YEARS_MAX: i64 = 100;
+/// The changes in one request.
+pub const TIMER_EDITS_MAX: usize = 1_000;
+/// The size of all timers and deliveries, with the ended ones that the ledger remembers.
+pub const TIMERS_BYTES_MAX: u64 = 1 << 30;
+/// Beyond that, each top folder may still have this much, up to a quarter more in all.
+pub const TIMERS_RESERVE_BYTES: u64 = 16 << 20;
+/// How long the ledger knows the ids of a delivery.
+pub const DELIVERY_KEPT_MS: i64 = 24 * 3_600_000;
+
 /// The default and the maximum number of rows on a page.
 pub const PAGE_ROWS_DEFAULT: u32 = 1_000;
 pub const PAGE_ROWS_MAX: u32 = 10_000;

@@ -122,6 +122,8 @@ impl Replay<'_> {
                 | Trigger::FanOut
                 | Trigger::Resume
                 | Trigger::Backfill
+                | Trigger::Timer
+                | Trigger::Hook
                 | Trigger::Repeat
                 | Trigger::MarkDone => false,
             };

@@ -16,8 +16,9 @@ mod reserves;
 mod script;
 mod secrets;
 mod sessions;
+mod timers;
 mod workers;
 mod world;
 mod zone_rules;
 
-use chrono_flow_test_support::{calendar_seed, random as support};
+use chrono_flow_test_support::{calendar_seed, random as support, timer_seed};

@@ -147,6 +147,7 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
     Run {
         moved_from: None,
         backfill_id: None,
+        key: None,
         id: RunId::at(at, number),
         job_id: JobId(job),
         job_name: "job".into(),

@@ -18,7 +18,7 @@ fn rules_named(text: &str) -> BTreeSet<String> {
                 continue;
             }
             let rule = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-            let parts = rule.split_at_checked(1).filter(|(area, _)| "ABCDEFGHIJKL".contains(area));
+            let parts = rule.split_at_checked(1).filter(|(area, _)| "ABCDEFGHIJKLM".contains(area));
             let Some((area, number)) = parts.and_then(|(area, number)| Some((area, number.parse::<u32>().ok()?))) else { break };
             let first = if is_range { last } else { number };
             named.extend((first..=number).map(|number| format!("{area}{number}")));

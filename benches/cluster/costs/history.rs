@@ -102,6 +102,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
     Run {
         moved_from: None,
         backfill_id: None,
+        key: None,
         id,
         job_id: JobId(n as i64),
         job_name: format!("job number {n}"),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, SHARD_VARIABLE};
 use chrono_flow_model::flows::values;
-use chrono_flow_model::{RunId, Trigger, Values};
+use chrono_flow_model::{Overlap, RunId, Trigger, Values};
 
 use super::{Ended, Launch, Live, Phase, Record, Runs, Token};
 
@@ -35,7 +35,8 @@ impl Runs {
             && self.tokens.values().copied().chain(self.queue.runs()).take(SEARCHED_RUNS_MAX).any(is_sibling);
         // The retry of a backfill's run looks like that of a manual run.
         let may_be_backfill = launch.origin.trigger == Trigger::Backfill || launch.origin.is_by_hand && launch.origin.retry_of.is_some();
-        may_be_backfill || !spec.locks.is_empty() || launch.flow().is_some() && !is_one_of_many
+        let holds_up_timers = launch.origin.trigger.is_timer() && spec.overlap != Overlap::Allow;
+        may_be_backfill || holds_up_timers || !spec.locks.is_empty() || launch.flow().is_some() && !is_one_of_many
     }
 }
 

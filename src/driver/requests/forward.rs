@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::state::queue::Applied;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Reply, decode_entry, encode_entry};
+use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Reply, TimerCommand, decode_entry, encode_entry};
 use chrono_flow_model::NodeId;
 use chrono_flow_model::level::level_max;
 use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
@@ -145,6 +145,9 @@ async fn answered<T>(
 /// Requests from other controllers.
 impl EngineHandle {
     pub async fn propose_for_peer(&self, commands: &[u8]) -> Result<Proposed, Refusal> {
+        if let Some(counts) = self.inner.calls_for_peer(commands) {
+            return Ok(counts);
+        }
         let commands = decode_entry(commands).map_err(|error| Refusal::Failed(error.to_string()))?;
         let is_asked_for = |command: &Command| {
             use Command::{Audit, Cancel, ForgetWorker, ForgiveClock, Join, Put, Resume, SetParameters, Trigger, Write};
@@ -160,8 +163,11 @@ impl EngineHandle {
                     | Put { .. }
                     | Join { .. }
                     | Resume { .. }
+                    | Command::Timer(TimerCommand::Change(_) | TimerCommand::Checked { .. })
                     | Command::Flow(FlowCommand::Start { .. } | FlowCommand::Resume { .. })
-                    | Command::Occurrence(OccurrenceCommand::Repair(_) | OccurrenceCommand::CancelFlow { .. })
+                    | Command::Occurrence(
+                        OccurrenceCommand::Repair(_) | OccurrenceCommand::CancelFlow { .. } | OccurrenceCommand::DismissTimers { .. }
+                    )
             ) || matches!(command, Command::Calendar(command) if command.request().is_some())
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

@@ -1,6 +1,6 @@
 //! Serves the calls of the API and of workers.
 //!
-//! - `jobs`, `runs`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster`
+//! - `jobs`, `runs`, `timers`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster`
 //!   implement `engine::api`.
 //! - `job_changes` writes the changes of jobs.
 //! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
@@ -21,5 +21,6 @@ mod reports;
 mod rights;
 mod runs;
 mod settings;
+pub mod timers;
 pub mod worker_service;
 mod workers;

@@ -11,7 +11,7 @@ pub(super) mod machine;
 pub(super) mod members;
 pub(super) mod outputs;
 pub(super) mod pace;
-mod parameters;
+pub mod parameters;
 pub(super) mod peers;
 pub(super) mod queue;
 pub(super) mod quorum;

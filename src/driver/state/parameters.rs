@@ -1,21 +1,16 @@
-//! Checks the values of a manual run or a resume before it is opened, so that the request gets the error.
+//! Checks the values of a manual run, a timer or a resume before it is opened, so that the request gets the error.
 
 use chrono_flow_engine::api::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::parameters::Refusal;
-use chrono_flow_model::{Edge, Flow, JobId, On, Reason, Run, RunState, Values};
+use chrono_flow_model::text::visible;
+use chrono_flow_model::{Edge, Flow, JobId, JobSpec, On, Reason, Run, RunState, Values};
 
 use super::shared::EngineState;
 
 impl EngineState {
     pub(crate) fn check_values(&self, job: JobId, given: &Values, is_flow: bool) -> Result<(), EngineError> {
-        let ledger = self.shared.ledger();
-        let has_parameters = |job: &JobId| ledger.packed_job(*job).is_some_and(|job| job.may_have_parameters());
-        let later = Vec::from_iter(is_flow.then(|| ledger.later_steps(job)).into_iter().flatten().filter(has_parameters));
-        if later.is_empty() && !has_parameters(&job) {
-            return Ok(());
-        }
-        check(&ledger, job, &later, given)
+        Rules::of(&self.shared.current(), job, is_flow).checker()(given).map_err(EngineError::Flow)
     }
 
     /// Refuses a resume without `from` if all its steps would only refuse the same values again.
@@ -35,18 +30,56 @@ impl EngineState {
     }
 }
 
-fn check(ledger: &Ledger, first: JobId, later: &[JobId], given: &Values) -> Result<(), EngineError> {
-    let Some(first) = ledger.job(first).map(|job| job.spec) else { return Ok(()) };
-    first.declared().check(given).map_err(|refusal| error(&refusal, ""))?;
-    // Neither a request nor a command that fails writes values.
-    let brings_nothing =
-        |edge: &Edge| edge.job == first.name && !edge.on.stage().is_final() && (first.http.is_some() || edge.on == On::Failure);
-    for step in later.iter().filter_map(|step| ledger.job(*step)).map(|job| job.spec) {
-        let has_all = step.is_enabled && step.after.iter().all(brings_nothing);
-        let checked = if has_all { step.declared().check(given) } else { step.declared().check_given(given) };
-        checked.map_err(|refusal| error(&refusal, ". That is the rule of a later step").about(vec![step.name.into()]))?;
+/// The jobs that have a say about the values of a new run.
+#[derive(Default)]
+pub struct Rules {
+    /// None if no job has parameters.
+    first: Option<JobSpec>,
+    later: Vec<JobSpec>,
+}
+
+impl Rules {
+    pub fn of(ledger: &Ledger, job: JobId, is_flow: bool) -> Rules {
+        Rules::with(ledger, job, is_flow, None)
     }
-    Ok(())
+
+    /// The rules as they would be after an edit of one job.
+    pub fn with(ledger: &Ledger, job: JobId, is_flow: bool, edit: Option<(JobId, &JobSpec)>) -> Rules {
+        let edited = |job: JobId| edit.filter(|(id, _)| *id == job).map(|(_, spec)| spec);
+        let has_parameters = |job: &JobId| edited(*job).is_some() || ledger.packed_job(*job).is_some_and(|job| job.may_have_parameters());
+        let spec = |job: JobId| edited(job).cloned().or_else(|| Some(ledger.job(job)?.spec));
+        let later = Vec::from_iter(is_flow.then(|| ledger.later_steps(job)).into_iter().flatten().filter(has_parameters).filter_map(spec));
+        if later.is_empty() && !has_parameters(&job) { Rules::default() } else { Rules { first: spec(job), later } }
+    }
+
+    /// Checks values by the rules of their parameters.
+    pub fn checker(&self) -> impl Fn(&Values) -> Result<(), Box<FlowError>> {
+        // Neither a request nor a command that fails writes values.
+        let brings_nothing = |edge: &Edge| {
+            let first = self.first.as_ref().filter(|first| edge.job == first.name && !edge.on.stage().is_final());
+            first.is_some_and(|first| first.http.is_some() || edge.on == On::Failure)
+        };
+        let has_all = |step: &JobSpec| step.is_enabled && step.after.iter().all(brings_nothing);
+        let first = self.first.as_ref().map(|first| first.declared().checker(true));
+        let later = Vec::from_iter(self.later.iter().map(|step| (&step.name, step.declared().checker(has_all(step)))));
+        move |given| {
+            first.iter().try_for_each(|check| check(given)).map_err(|refusal| error(&refusal, ""))?;
+            for (step, check) in &later {
+                check(given).map_err(|refusal| error(&refusal, ". That is the rule of a later step").about(vec![step.to_string()]))?;
+            }
+            Ok(())
+        }
+    }
+
+    /// Refuses a value for which no job has a parameter.
+    pub fn check_names(&self, given: &Values) -> Result<(), Box<FlowError>> {
+        let is_declared = |name: &str| self.first.iter().chain(&self.later).any(|job| job.parameters.contains_key(name));
+        let Some(name) = given.keys().find(|name| !is_declared(name)) else { return Ok(()) };
+        let known = Vec::from_iter(self.first.iter().flat_map(|job| job.parameters.keys()).map(|name| format!("`{name}`")));
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        let cause = format!("the job has no parameter `{}`; it has {known}", visible(name));
+        Err(FlowError::new("unknown_field", cause, "Nothing was started").at(format!("parameters.{name}")).into())
+    }
 }
 
 fn error(refusal: &Refusal, whose: &str) -> FlowError {

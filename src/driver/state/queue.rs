@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 use tokio::sync::{mpsc, oneshot};
 
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_ledger::{CalendarCommand, Change, Command, Definition, FlowCommand, OccurrenceCommand, Reply};
+use chrono_flow_ledger::{CalendarCommand, Change, Command, Definition, FlowCommand, OccurrenceCommand, Reply, TimerCommand};
+use chrono_flow_model::TimerEdit;
+use chrono_flow_model::flows::values;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
 /// How many callers may wait for a place in the channel. Others get `Busy`.
@@ -78,6 +80,7 @@ impl Queue {
         let may_fire = |command: &Command| match command {
             Command::Write(write) => write.change.may_fire(),
             Command::Calendar(CalendarCommand::Write { .. }) => !mutation::is(Mutation::CalendarChangesAtOnce),
+            Command::Timer(TimerCommand::Change(change)) => change.may_fire(),
             other => matches!(other, Command::Calendar(CalendarCommand::StartBackfill { .. })),
         };
         match &request.commands {
@@ -187,8 +190,22 @@ pub fn weight(command: &Command) -> usize {
         }
         Command::Calendar(CalendarCommand::Write { calendar, .. }) => postcard::to_stdvec(calendar).map_or(0, |bytes| 100 + bytes.len()),
         Command::Occurrence(OccurrenceCommand::Lost { work, .. }) => 100 + 1_000 * work.len(),
+        Command::Occurrence(OccurrenceCommand::RecallTimers { timers, .. }) => 100 + 1_000 * timers.len(),
         Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }) => 100 + 300 * gaps.len(),
+        Command::Timer(TimerCommand::Change(change)) => 50 + change.owner.len() + change.edits.iter().map(edit_bytes).sum::<usize>(),
+        Command::Timer(TimerCommand::Settle { runs, .. }) => 100 + 30 * runs.len(),
+        Command::Timer(TimerCommand::Import { timers, spent }) => {
+            timers.iter().chain(spent).map(|timer| 30 + timer.key.len() + timer.owner.len() + values::size(&timer.parameters)).sum()
+        }
         _ => 100,
+    }
+}
+
+/// It includes the work of applying the edit, so that no entry holds up the heartbeats of Raft.
+fn edit_bytes(edit: &TimerEdit) -> usize {
+    match edit {
+        TimerEdit::Set { key, parameters, .. } | TimerEdit::Deliver { key, parameters, .. } => 100 + key.len() + values::size(parameters),
+        TimerEdit::Delete { key } => 100 + key.len(),
     }
 }
 

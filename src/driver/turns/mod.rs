@@ -16,7 +16,9 @@ use chrono_flow_engine::core::{Core, Settings, WORKERS_COME_MS};
 use chrono_flow_engine::placement::Fleet;
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
 use chrono_flow_engine::{leases, timers, zone_rules};
-use chrono_flow_ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OccurrenceCommand, Reply, Skip, encode_entry};
+use chrono_flow_ledger::{
+    CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OccurrenceCommand, Reply, Skip, TimerCommand, encode_entry,
+};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, NodeId, Reason, SessionId, UnixMs};
@@ -495,6 +497,7 @@ impl Turns {
                 }
                 Command::Flow(FlowCommand::Resume { at, .. }) => *at = now.wall,
                 Command::Occurrence(OccurrenceCommand::Repair(repair)) => repair.at = now.wall,
+                Command::Timer(TimerCommand::Change(change)) if self.volatile.clocks.is_good() => change.at = now.wall,
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }

@@ -103,7 +103,7 @@ pub enum JobChange {
         id: JobId,
         expected: Option<Revision>,
     },
-    /// Deletes a job even if others name it in `after` or `needs`.
+    /// Deletes a job even if others name it in `after` or `needs`, or if it has timers.
     ForceDelete {
         id: JobId,
         expected: Option<Revision>,

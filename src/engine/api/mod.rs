@@ -3,6 +3,7 @@
 //!
 //! - `jobs`, `runs`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster` have one trait each.
 //!   The files of the same names in `driver::requests` implement them, and those in `http::auth::guard` check the caller's rights.
+//! - `hooks` has one, too. `driver::hooks` implements it.
 //! - `error` and `requester` are for all topics.
 //! - `slot` holds the engine, and answers for it while the controller starts.
 //!
@@ -14,6 +15,7 @@ mod clock;
 mod cluster;
 mod error;
 mod flows;
+mod hooks;
 mod jobs;
 mod notifications;
 mod occurrences;
@@ -43,13 +45,16 @@ pub use crate::query::occurrences::deadlines::DeadlineQuery;
 pub use crate::query::occurrences::repair::RepairPlan;
 pub use crate::query::sorted::{SortedJobs, Sorting};
 pub use crate::query::spellings::Spellings;
+pub use crate::release::status::{TimerInfo, TimerQueue, TimerWait};
 pub use clock::ClockApi;
 pub use cluster::ClusterApi;
 pub use flows::{FlowsApi, Relation};
+pub use hooks::HooksApi;
 pub use jobs::JobsApi;
 pub use notifications::NotificationsApi;
-pub use occurrences::{OccurrenceCursor, OccurrencePage, OccurrenceQuery, OccurrencesApi};
+pub use occurrences::{KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery, OccurrencesApi};
 pub use rights::RightsApi;
 pub use runs::RunsApi;
+pub use runs::timers::{TimerEdited, TimersApi};
 pub use slot::{EngineApi, EngineSlot};
 pub use workers::WorkersApi;

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 
 use crate::query::occurrences::repair::RepairPlan;
 use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
 use chrono_flow_store::RunCursor;
 
@@ -49,6 +50,33 @@ pub trait OccurrencesApi: Send + Sync + 'static {
     async fn repair(&self, _plan: RepairPlan, _requester: Requester) -> Result<Repaired, EngineError> {
         unsupported()
     }
+    /// Repeats the next timers and deliveries of a job that are not done, the oldest first.
+    async fn repeat_timers(&self, _job: JobId, _asked: RepeatTimers, _requester: Requester) -> Result<RepeatedTimers, EngineError> {
+        unsupported()
+    }
+    /// Gives them up, which ends their alarm.
+    async fn dismiss_timers(&self, _job: JobId, _requester: Requester) -> Result<(), EngineError> {
+        unsupported()
+    }
+}
+
+/// Selects occurrences by the key of their timer or delivery.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub enum KeyFilter {
+    #[default]
+    All,
+    Without,
+    Only(String),
+}
+
+impl KeyFilter {
+    pub fn accepts(&self, key: Option<&str>) -> bool {
+        match self {
+            KeyFilter::All => true,
+            KeyFilter::Without => key.is_none(),
+            KeyFilter::Only(wanted) => key == Some(wanted),
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -58,6 +86,7 @@ pub struct OccurrenceQuery {
     pub folder: Option<String>,
     /// The folders that the caller may see. None for all.
     pub within: Option<Vec<String>>,
+    pub key: KeyFilter,
     /// Empty for all results.
     pub results: Vec<OccurrenceResult>,
     /// Due at or after this instant.
@@ -66,6 +95,13 @@ pub struct OccurrenceQuery {
     pub until: Option<UnixMs>,
     pub after: Option<OccurrenceCursor>,
     pub limit: usize,
+}
+
+impl OccurrenceQuery {
+    /// The occurrences of a job, without its timers and deliveries.
+    pub fn without_timers(job: JobId) -> OccurrenceQuery {
+        OccurrenceQuery { job: Some(job), key: KeyFilter::Without, ..OccurrenceQuery::default() }
+    }
 }
 
 /// A position in a list of occurrences. Those of a root and its steps share the position of their lowest run.

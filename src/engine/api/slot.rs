@@ -15,22 +15,47 @@ use super::clock::ClockApi;
 use super::cluster::ClusterApi;
 use super::error::EngineError;
 use super::flows::FlowsApi;
+use super::hooks::HooksApi;
 use super::jobs::JobsApi;
 use super::notifications::NotificationsApi;
 use super::occurrences::OccurrencesApi;
 use super::rights::RightsApi;
 use super::runs::RunsApi;
+use super::runs::timers::TimersApi;
 use super::workers::WorkersApi;
 use chrono_flow_api::views::status::{ClusterInfo, MemberInfo};
 
 /// All topics.
 pub trait EngineApi:
-    ClockApi + JobsApi + RunsApi + OccurrencesApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi
+    ClockApi
+    + JobsApi
+    + RunsApi
+    + TimersApi
+    + OccurrencesApi
+    + FlowsApi
+    + CalendarsApi
+    + WorkersApi
+    + RightsApi
+    + HooksApi
+    + NotificationsApi
+    + ClusterApi
 {
 }
 
-impl<T: ClockApi + JobsApi + RunsApi + OccurrencesApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi>
-    EngineApi for T
+impl<
+    T: ClockApi
+        + JobsApi
+        + RunsApi
+        + TimersApi
+        + OccurrencesApi
+        + FlowsApi
+        + CalendarsApi
+        + WorkersApi
+        + RightsApi
+        + HooksApi
+        + NotificationsApi
+        + ClusterApi,
+> EngineApi for T
 {
 }
 

@@ -46,9 +46,11 @@ pub fn fire_in_the_way(ledger: &Ledger, run: &OpenRun, locks: &[&str], now: Unix
     Some((rivals.find_map(|job| Some((job, next_of(job)?)))?, took_ms))
 }
 
-/// Whether a run waits without a limit. A member of a flow that blocks the live fires of its root has the usual limits.
+/// Whether a run waits without a limit. The step of a backfill that blocks the live fires of its root has the usual limits.
 pub fn is_patient(ledger: &Ledger, run: &OpenRun) -> bool {
-    ledger.backfill_of(run.id).is_some() && (ledger.stands_by(run) || !root_of(ledger, run).is_some_and(|root| ledger.is_strict(root)))
+    ledger.is_of_timer(run.id)
+        || ledger.backfill_of(run.id).is_some()
+            && (ledger.stands_by(run) || !root_of(ledger, run).is_some_and(|root| ledger.is_strict(root)))
 }
 
 /// Whether a due live fire waits for the flow of this run. The run may then take any slot.

@@ -47,9 +47,10 @@ pub fn clash(ledger: &Ledger, run: &OpenRun) -> Clash {
     }
 }
 
-/// A repair or a final step is never skipped or replaced, and does neither to others (PROTOCOL I10, J5, K4).
+/// A repair, a final step or the work of a timer is never skipped or replaced, and does neither to others (PROTOCOL I10, J5, K4, M4).
 fn always_waits(ledger: &Ledger, run: &OpenRun) -> bool {
     run.trigger == Trigger::Repeat
+        || ledger.is_of_timer(run.id)
         || ledger.is_final_run(run.id)
         || ledger.backfill_of(run.id).is_some()
         || ledger.membership(run.id).is_some_and(|place| place.resumes > 0)

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES};
+use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, TIMERS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
@@ -149,10 +149,10 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// A run waits for `overlap` without a limit, and so does a backfill for live runs.
+    /// A run waits for `overlap` without a limit, and so does a backfill for live runs, and a timer for the end of a pause.
     fn check_earlier_runs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
         let yields = self.ledger.yields_in_line(run, self.now, &mut self.times_under_way).is_some();
-        if !yields && self.ledger.ahead_of(run).is_empty() && !self.lacks_gap(run) {
+        if !yields && !self.ledger.is_held_by_pause(run, self.now) && self.ledger.ahead_of(run).is_empty() && !self.lacks_gap(run) {
             return Continue(());
         }
         waited.excuse();
@@ -180,7 +180,7 @@ impl<'a> Pass<'a> {
     /// A backfill waits for an occurrence as long as that is under way. Otherwise nothing would end its wait, so it has `wait_max_s`, too.
     fn check_needs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
         let Some((needed, within_s)) = self.ledger.unmet_need(run, self.now) else { return Continue(()) };
-        if *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id) {
+        if self.ledger.is_of_timer(run.id) || *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id) {
             waited.excuse();
             return Break(Ruling::Wait);
         }
@@ -239,8 +239,8 @@ impl<'a> Pass<'a> {
             }
         } else {
             waited.excuse();
-            // Their groups limit their number.
-            if ledger.is_part(run.id) || ledger.backfill_of(run.id).is_some() || ledger.is_final_run(run.id) {
+            // Their groups and queues limit their number.
+            if ledger.is_part(run.id) || ledger.backfill_of(run.id).is_some() || ledger.is_final_run(run.id) || ledger.is_of_timer(run.id) {
                 return Break(self.keep_place(run, demand));
             }
             let waited_ms = waited.lack_place(now);
@@ -263,9 +263,9 @@ impl<'a> Pass<'a> {
         if supply == Supply::Nobody {
             waited.lack_worker();
         }
-        // A backfill always waits for a spare slot, but never for the absent worker of a part.
+        // A backfill or a timer always waits for a spare slot, but never for the absent worker of a part.
         let is_exempt = match supply {
-            Supply::Workers { .. } => self.ledger.backfill_of(run.id).is_some(),
+            Supply::Workers { .. } => self.ledger.backfill_of(run.id).is_some() || self.ledger.is_of_timer(run.id),
             Supply::Nobody => self.leader.is_new || is_patient(self.ledger, run) && demand.worker.is_none(),
         };
         if is_exempt || !self.is_too_late(run, demand, supply, waited_ms) {
@@ -283,7 +283,11 @@ impl<'a> Pass<'a> {
         let earlier = self.ledger.fan_outs_of(run.job).count();
         if earlier > spec.queue_max as usize {
             let cause = "too many earlier runs of the job still had open parts (`queue_max`)";
-            return if is_backfill { Ruling::Wait } else { Ruling::Skip(Reason::QueueFull, cause.into()) };
+            return if is_backfill || self.ledger.is_of_timer(run.id) {
+                Ruling::Wait
+            } else {
+                Ruling::Skip(Reason::QueueFull, cause.into())
+            };
         }
         let Supply::Workers { slots } = supply else { return Ruling::Wait };
         let runs_max = self.ledger.run_limits(run.job).map(|(_, max)| max).min();
@@ -328,6 +332,7 @@ impl<'a> Pass<'a> {
         let ledger = self.ledger;
         let spec = self.specs.entry(run.job).or_insert_with(|| Some(Rc::new(ledger.job(run.job)?.spec))).clone()?;
         let level = match run.trigger {
+            _ if ledger.is_of_timer(run.id) => TIMERS,
             Trigger::Repeat => OCCURRENCES,
             _ if ledger.backfill_of(run.id).is_some() => CALENDARS,
             _ => FLOWS,
@@ -389,7 +394,7 @@ impl<'a> Pass<'a> {
         *known.or_insert_with_key(|(_, locks)| fire_in_the_way(self.ledger, run, locks, self.now).is_some())
     }
 
-    /// A backfill waits for locks without a limit, and so does a live run for a lock that a backfill holds.
+    /// A backfill or a timer waits for locks without a limit, and so does a live run for a lock that a backfill holds.
     fn wait_for_locks(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
         if is_patient(self.ledger, run) {
             waited.excuse();

@@ -55,6 +55,9 @@ fn is_waiting(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
 /// The wait of a run at the gate, or of one that a policy or `--run-as` keeps from all workers. It names no job of another folder.
 pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
     let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id))?;
+    if ledger.is_held_by_pause(run, now) {
+        return Some(wait(WaitKind::Pause, "the end of the pause of its job".to_owned()));
+    }
     if ledger.is_gated(run) { Some(awaited(ledger, run, now)) } else { for_policy(ledger, run, now) }
 }
 
@@ -184,6 +187,8 @@ fn new_feature(ledger: &Ledger, run: &OpenRun) -> Option<&'static str> {
     let job = ledger.packed_job(run.job)?;
     if run.trigger == Trigger::Repeat {
         Some("older ones can't run a repeat")
+    } else if ledger.is_of_timer(run.id) {
+        Some("older ones can't run timers and hooks")
     } else if job.level() >= OCCURRENCES {
         Some("older ones don't know all fields of the job")
     } else if ledger.uses_stored_secrets(&job.unpack().spec) {

@@ -22,6 +22,7 @@ const REQUESTS_MAX: usize = 1_000_000;
 
 impl Ledger {
     pub(super) fn write(&mut self, turn: &mut Turn, write: Write) -> Reply {
+        let has_unchecked_timers = std::mem::take(&mut turn.has_unchecked_timers);
         if !self.has_begun {
             return Reply::NotYet;
         }
@@ -29,6 +30,7 @@ impl Ledger {
             return result.reply();
         }
         let reply = match &write.change {
+            _ if has_unchecked_timers => Reply::Refused,
             Change::Create(definition) => self.create(turn, &write, definition),
             Change::Replace { job, expected, definition } => self.replace(turn, &write, *job, *expected, definition),
             Change::PutByName { expected, definition } => match (self.job_named(&definition.name).map(|job| job.head().id), expected) {
@@ -149,6 +151,7 @@ impl Ledger {
         if old_head.name != head.name {
             self.rename_links(turn, write, id, old_head.name, head.name);
             self.follow_grants(turn, id, old_head.name);
+            self.timers.rename(id, Some(head.name));
         }
         if !definition.is_enabled || enters_pause {
             self.take_back(turn, write.at, id, Reason::Paused);
@@ -243,10 +246,15 @@ impl Ledger {
         if matches!(write.change, Change::Delete { .. }) && self.dependants_of(id).next().is_some() {
             return Reply::Unfit(Unfit::HasChildren);
         }
+        let timers = self.timers.len_of(id);
+        if matches!(write.change, Change::Delete { .. }) && timers > 0 && !mutation::is(Mutation::DeletesJobWithTimers) {
+            return Reply::Unfit(Unfit::HasTimers(timers));
+        }
         let missed_up_to = if head.is_enabled { self.miss(turn, write, id) } else { None };
         let effective_from = missed_up_to.map_or(self.decided_up_to(id), |up_to| self.decided_up_to(id).max(up_to));
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
+        self.drop_timers(turn, id);
         self.end_marks(turn, write.at, id);
         self.keep_day(write.at, &old, None);
         self.work.joined.remove(&id);
@@ -287,8 +295,13 @@ impl Ledger {
         for fire in waiting.iter().filter(|_| !mutation::is(Mutation::LeavesWaiting)) {
             self.end_waiting(turn, fire, RunState::Skipped, reason, at);
         }
-        let runs: Vec<RunId> = self.open_runs_of(id).filter(|run| is_deleted || !run.is_by_hand).map(|run| run.id).collect();
-        runs.into_iter().for_each(|run| self.recall(turn, at, run, reason));
+        for run in Vec::from_iter(self.open_runs_of(id).cloned()) {
+            if !is_deleted && self.outlasts_pause(run.id) {
+                self.hold_for_pause(turn, run.id);
+            } else if is_deleted || !run.is_by_hand {
+                self.recall(turn, at, run.id, reason);
+            }
+        }
     }
 
     pub(super) fn recall(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) {

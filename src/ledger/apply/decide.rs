@@ -86,6 +86,7 @@ impl Ledger {
         self.watermark = self.watermark.min(to);
         let watermark = self.watermark;
         self.floors.retain(|floor| floor.until > watermark);
+        self.rewind_timers(turn);
         self.last_change = turn.index;
         Reply::Done
     }

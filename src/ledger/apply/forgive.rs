@@ -76,7 +76,7 @@ impl Ledger {
                 }
             } else if is_early {
                 self.end(turn, &run, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
-            } else if self.is_gated(&run) && run.trigger != Trigger::Retry {
+            } else if self.is_gated(&run) && run.trigger != Trigger::Retry || run.trigger.is_timer() {
                 self.change_run(turn, run.id, |run| run.start_at = from);
             } else if let Some(job) = self.job(run.job).filter(|_| run.retry_of.is_some()) {
                 // The pause before a retry may have been counted from the wrong time.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::secrets::split_sources;
 use chrono_flow_model::{Run, RunId};
 
@@ -24,8 +25,9 @@ impl Ledger {
         let parameters =
             if run.state.is_final() { self.parameters(run.id).map(|kept| Parameters::clone(kept)) } else { self.used_by(run.id) };
         let (flow, backfill_id) = (self.membership(run.id).cloned().map(Box::new), self.backfill_of(run.id));
-        let (parameters, secrets) = split_sources(parameters.unwrap_or_default());
-        Run { parameters, secrets, flow, backfill_id, moved_from: self.moved_from(&run), ..run }
+        let (mut parameters, secrets) = split_sources(parameters.unwrap_or_default());
+        let key = parameters.remove(KEY_ENTRY);
+        Run { key, parameters, secrets, flow, backfill_id, moved_from: self.moved_from(&run), ..run }
     }
 
     pub(super) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
@@ -50,7 +52,8 @@ impl Ledger {
             None => self.jobs.get(&self.waiting_run(run)?.job)?,
         };
         let given = self.parameters(run).into_iter().flat_map(|given| Parameters::clone(given));
-        let given: Parameters = given.filter(|(name, _)| !name.starts_with(OF_EVENT)).collect();
+        let key = self.key_of(run).map(|key| (KEY_ENTRY.to_owned(), key.to_owned()));
+        let given = given.filter(|(name, _)| !name.starts_with(OF_EVENT)).chain(key);
         Some(job.parameters().into_iter().filter_map(|(name, default)| Some((name, default?))).chain(given).collect())
     }
 }

@@ -197,7 +197,8 @@ impl Ledger {
             if *is_late && run.trigger == Trigger::Schedule {
                 run.trigger = Trigger::CatchUp;
             }
-            self.open(turn, run, Some(*session));
+            let session = (!turn.held.contains(&run.id)).then_some(*session);
+            self.open(turn, run, session);
         }
         Reply::Done
     }

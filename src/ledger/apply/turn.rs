@@ -1,6 +1,6 @@
 //! The log entry that is being applied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::command::Effect;
@@ -23,6 +23,12 @@ pub(crate) struct Turn<'a> {
     pub ended: Vec<Ended>,
     /// The judged jobs, with their roots, whose newest success the ledger keeps.
     pub ahead: Vec<(JobId, JobId)>,
+    /// The runs and flows of timers that may have ended.
+    pub timer_ends: Vec<RunId>,
+    /// The runs that a pause in this entry holds. The leader has planned their workers without knowing of it.
+    pub held: BTreeSet<RunId>,
+    /// The next `Write` was not checked against all timers.
+    pub has_unchecked_timers: bool,
 }
 
 /// The end of a run that no retry follows.
@@ -45,6 +51,9 @@ impl<'a> Turn<'a> {
             values: BTreeMap::new(),
             ended: Vec::new(),
             ahead: Vec::new(),
+            timer_ends: Vec::new(),
+            held: BTreeSet::new(),
+            has_unchecked_timers: false,
         }
     }
 

@@ -1,12 +1,13 @@
 //! The commands of the ledger, their replies, and their effects.
 //!
 //! - `request`: its id, and its refusals. `occurrences`: the commands of level 7. `skip`: fires that don't run.
-//! - `secrets` has the commands for stored secrets.
+//! - `secrets` has the commands for stored secrets, and `timers` those for timers.
 
 mod occurrences;
 mod request;
 mod secrets;
 mod skip;
+mod timers;
 
 use std::collections::BTreeMap;
 
@@ -21,10 +22,11 @@ use chrono_flow_model::{
 use super::occurrences::deadline::DeadlineUpdate;
 use super::packed::Definition;
 
-pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction};
 pub use request::{Request, Unfit};
 pub use secrets::SecretCommand;
 pub use skip::Skip;
+pub use timers::{TimerChange, TimerCommand, TimerResult};
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
 /// the end, with a new level.
@@ -191,6 +193,8 @@ pub enum Command {
     Occurrence(OccurrenceCommand),
     /// Level 7.
     Secret(SecretCommand),
+    /// Level 7.
+    Timer(TimerCommand),
 }
 
 /// The commands for calendars, skips, backfills and the last success (PROTOCOL J).
@@ -341,7 +345,7 @@ pub enum Change {
         job: JobId,
         expected: Option<Revision>,
     },
-    /// Level 5. Deletes a job even if others name it in `after` or `needs`.
+    /// Level 5. Deletes a job even if others name it in `after` or `needs`, or if it has timers.
     ForceDelete {
         job: JobId,
         expected: Option<Revision>,
@@ -543,6 +547,8 @@ pub enum Reply {
     Full,
     /// Level 5.
     Unfit(Unfit),
+    /// Level 7. One result for each edit.
+    Timers(Vec<TimerResult>),
 }
 
 /// The result of a change of a job.
@@ -565,7 +571,7 @@ pub enum Effect {
     Run(RunId),
     /// The leader decided about a new run at this time. The ledger does not keep the time.
     Decided(RunId, UnixMs),
-    /// The waiting fires of a job have changed, or can go on.
+    /// The waiting fires or timers of a job have changed, or can go on.
     Waiting(JobId),
     Session(SessionId),
     /// The data for the database has changed.

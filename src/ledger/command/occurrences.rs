@@ -50,6 +50,26 @@ pub enum OccurrenceCommand {
         request: Request,
         flow: RunId,
     },
+    /// The next timers and deliveries from before this ledger that are not done, up to a job, a due time and a key (PROTOCOL K7).
+    RecallTimers {
+        up_to: (JobId, UnixMs, String),
+        timers: Vec<PastTimer>,
+    },
+    /// Gives up the timers and deliveries of a job that are not done, also for its later steps.
+    DismissTimers {
+        at: UnixMs,
+        request: Request,
+        job: JobId,
+    },
+}
+
+/// The occurrence of a timer in the history, or that of one of its steps.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct PastTimer {
+    pub root: JobId,
+    pub key: String,
+    pub run: Run,
+    pub verdict: Verdict,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -125,6 +145,8 @@ pub struct PastFlow {
     pub worker: Option<WorkerId>,
     /// The steps that have succeeded in an earlier try, and were not idle.
     pub had_work: BTreeSet<JobId>,
+    /// For a timer or a delivery: the steps that count it as not done.
+    pub undone: BTreeSet<JobId>,
 }
 
 impl RepairAction {

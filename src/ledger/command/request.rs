@@ -71,4 +71,6 @@ pub enum Unfit {
         folder_bytes: u32,
         max: i32,
     },
+    /// The job has this many timers and deliveries.
+    HasTimers(u64),
 }

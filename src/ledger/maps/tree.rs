@@ -7,6 +7,7 @@ use std::fmt;
 use std::ops::{Bound, RangeBounds};
 use std::slice;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use triomphe::Arc;
 
 /// The maximum number of items in a node. Tests of this file need deep trees.
@@ -292,6 +293,18 @@ impl<K: Ord + Copy, V: Clone + PartialEq> PartialEq for Tree<K, V> {
 impl<K: Ord + Copy + fmt::Debug, V: Clone + fmt::Debug> fmt::Debug for Tree<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter()).finish()
+    }
+}
+
+impl<K: Ord + Copy + Serialize, V: Clone + Serialize> Serialize for Tree<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Vec::from_iter(self.iter()).serialize(serializer)
+    }
+}
+
+impl<'de, K: Ord + Copy + Deserialize<'de>, V: Clone + Deserialize<'de>> Deserialize<'de> for Tree<K, V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Tree<K, V>, D::Error> {
+        Vec::<(K, V)>::deserialize(deserializer).map(Tree::from_iter)
     }
 }
 

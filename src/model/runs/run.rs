@@ -121,6 +121,10 @@ pub enum Trigger {
     Repeat,
     /// Somebody did the work by hand, and recorded that. No command ran.
     MarkDone,
+    /// A timer of the job was due.
+    Timer,
+    /// A hook was called.
+    Hook,
 }
 
 impl Trigger {
@@ -138,7 +142,15 @@ impl Trigger {
             Trigger::Backfill => "backfill",
             Trigger::Repeat => "repeat",
             Trigger::MarkDone => "mark_done",
+            Trigger::Timer => "timer",
+            Trigger::Hook => "hook",
         }
+    }
+
+    /// Whether it is the first run of a timer or a delivery.
+    #[doc(hidden)]
+    pub fn is_timer(self) -> bool {
+        matches!(self, Trigger::Timer | Trigger::Hook)
     }
 
     pub fn from_name(name: &str) -> Option<Trigger> {
@@ -322,6 +334,10 @@ pub struct Run {
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "Option<RunId>")]
     pub backfill_id: Option<RunId>,
+    /// The key of the timer that the run belongs to, also as a retry, a step or a part. For a hook: its name, and the id of the delivery.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<String>")]
+    pub key: Option<String>,
     /// The number of the attempt, from 1.
     pub attempt: u32,
     /// The parameters of the run: the values that it was given, and the defaults of the others.
@@ -400,6 +416,7 @@ impl Run {
             scheduled_at,
             moved_from: None,
             backfill_id: None,
+            key: None,
             attempt: 1,
             parameters: BTreeMap::new(),
             flow: None,

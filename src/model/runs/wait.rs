@@ -23,6 +23,8 @@ pub enum WaitKind {
     Worker,
     /// The policy of a folder: a place within its `runs_max`, or one of its `workers`.
     Policy,
+    /// The end of a pause. Only the runs of timers and hooks wait for that.
+    Pause,
 }
 
 /// The wait of a queued run.

@@ -218,6 +218,24 @@ pub enum Mutation {
     NoTurns,
     /// PROTOCOL L4: the leader finds the secrets of a run by the current name of its job, not by that of the assigned revision.
     SecretsFollowRename,
+    /// PROTOCOL M1: the run of a timer starts when it is released, not at its time.
+    TimerStartsEarly,
+    /// PROTOCOL M1: snapshots don't contain timers.
+    SnapshotWithoutTimers,
+    /// PROTOCOL M2: a timer is replaced or deleted although a worker has its run.
+    DeletesStagedTimer,
+    /// PROTOCOL M3: the ledger does not remember ended timers, nor the ids of deliveries.
+    ForgetsEndedTimers,
+    /// PROTOCOL M3: a change of timers that is forwarded twice is applied twice.
+    RepeatsTimerChange,
+    /// PROTOCOL M4: a pause skips the run of a timer, like that of a fire.
+    PauseDropsTimer,
+    /// PROTOCOL M5: everybody can replace and delete the timers of others.
+    TimerOwnerNotChecked,
+    /// PROTOCOL M6: `timers_max` is ignored.
+    TimersNotCounted,
+    /// PROTOCOL M7: a job with timers is deleted without `force`.
+    DeletesJobWithTimers,
 }
 
 /// Whether this bug is turned on.

@@ -13,6 +13,7 @@ pub mod occurrences;
 pub mod output;
 pub mod retention;
 pub mod settings;
+pub mod timers;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -102,6 +103,10 @@ macro_rules! promises {
                 long_output_is_read_in_bounded_pieces,
             ]
             settings: [only_a_current_change_of_settings_is_written, only_the_newest_ledger_deletes_the_mark_of_a_restore]
+            timers: [
+                a_late_batch_brings_back_no_timer, lost_timers_are_noticed_and_written_anew, the_timers_of_a_deleted_job_go_in_parts,
+                runs_are_found_by_their_keys, many_timers_of_one_time_hide_no_fire_and_are_not_spared,
+            ]
             retention: [
                 old_runs_are_deleted_with_their_output, the_oldest_runs_above_the_limit_are_deleted,
                 pruning_goes_in_batches_until_nothing_is_left, the_number_of_runs_stays_exact,
@@ -203,6 +208,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         flow: None,
         moved_from: None,
         backfill_id: None,
+        key: None,
         parameters: Default::default(),
     }
 }

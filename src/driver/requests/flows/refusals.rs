@@ -45,6 +45,11 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::PriorityTooHigh { folder_bytes, max } => {
             by_policy("priority_too_high", Refusal::priority_too_high(folder(folder_bytes), max)).at("priority")
         }
+        Unfit::HasTimers(count) => FlowError::new(
+            "has_timers",
+            format!("the job has timers or deliveries that have not ended: {count}"),
+            "Wait for them, or force the deletion, which drops them",
+        ),
         Unfit::NoSuchCalendar => {
             let cause = format!("`calendar`: there is no calendar `{calendar}`");
             let error = FlowError::new("no_such_calendar", cause, "Create it first: chrono-flow calendar set NAME").at("calendar");
@@ -93,7 +98,11 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
             FlowError::new("name_of_deleted", cause, "Remove the name there first").at("name").about(names(ledger, [child]))
         }
         Unfit::HasChildren => {
-            FlowError::new("has_children", "other jobs name this job in `after` or `needs`", "Remove the name there, or force the deletion")
+            let advice = match ledger.timers().len_of(subject.job) {
+                0 => "Remove the name there, or force the deletion",
+                _ => "Remove the name there, or force the deletion, which also drops the job's timers and deliveries",
+            };
+            FlowError::new("has_children", "other jobs name this job in `after` or `needs`", advice)
                 .about(names(ledger, ledger.dependants_of(subject.job)))
         }
         Unfit::LockNamed => FlowError::new("lock_named", format!("jobs name the lock `{}`", lock(0)), "Remove it from their `locks` first")

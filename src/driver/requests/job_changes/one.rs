@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::requests::flows::refusals::{Subject, refusal};
+use crate::requests::timers::parameter_edit::ParameterEdit;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{Changed, EngineError, JobChange, JobsApi, Requester};
 use chrono_flow_engine::query::search;
@@ -28,6 +29,16 @@ pub struct Prepared {
 
 impl EngineHandle {
     pub(crate) async fn change_job(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+        let Some(edit) = ParameterEdit::of(&self.inner.shared.current(), &change).filter(|_| !self.is_repeated(&requester)) else {
+            return self.change_job_unchecked(change, requester).await;
+        };
+        let mut prepared = self.prepare(change, requester).await?;
+        let reply = self.inner.propose_beside_timers(edit, std::mem::take(&mut prepared.commands)).await?;
+        self.finish(prepared, reply).await
+    }
+
+    /// Does not look at the parameters of timers.
+    pub(crate) async fn change_job_unchecked(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
         let mut prepared = self.prepare(change, requester).await?;
         let reply = self.inner.propose_all(std::mem::take(&mut prepared.commands)).await?;
         self.finish(prepared, reply).await

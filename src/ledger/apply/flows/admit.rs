@@ -108,7 +108,7 @@ impl Ledger {
     pub(super) fn at_gate(&self, id: RunId, at: UnixMs) -> Option<Arc<OpenRun>> {
         let run = self.open.get(&id).filter(|run| run.assigned.is_none() && !self.is_spread(id))?;
         let is_early = run.start_at > at && self.ties(run.job).is_some_and(|ties| ties.waits());
-        let is_next = self.ahead_of(run).is_empty() && self.yields_to(run, at).is_none();
+        let is_next = self.ahead_of(run).is_empty() && self.yields_to(run, at).is_none() && !self.is_held_by_pause(run, at);
         (!is_early && is_next && self.unmet_need(run, at).is_none()).then(|| run.clone())
     }
 

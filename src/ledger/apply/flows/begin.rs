@@ -15,12 +15,12 @@ use chrono_flow_model::{InvitedWorker, JobId, JobSpec, Membership, RunId, Sessio
 use super::graph::reached;
 
 impl Ledger {
-    /// Opens the first attempt of a fire, or of a manual run that has waited, with its flow.
+    /// Opens the first attempt of a fire, of a timer, or of a manual run that has waited, with its flow.
     pub(crate) fn launch(&mut self, turn: &mut Turn, at: UnixMs, mut run: OpenRun, session: Option<SessionId>) {
         if self.is_gated_job(run.job) {
             run.start_at = run.start_at.max(at); // The wait begins now.
         }
-        if !run.is_by_hand || self.flows.wanted.remove(&run.id).is_some() {
+        if !run.is_by_hand || run.trigger.is_timer() || self.flows.wanted.remove(&run.id).is_some() {
             self.open_later_steps(&run);
         }
         self.open(turn, run, session);
@@ -70,6 +70,7 @@ impl Ledger {
         let membership =
             Membership { id, step: 0, steps, after: Vec::new(), part: None, parts: None, worker: None, resumes: 0, released_at };
         self.flows.seats.insert(root.id, Arc::new(Seat { membership, ticket: 0, attempts_before: 0 }));
+        self.timers.hand_on(root.id, id);
         self.inherit_backfill(root.id, id, root.scheduled_at);
         self.flows.begin(GroupId::of_flow(id), Group::new(root.scheduled_at, members));
     }

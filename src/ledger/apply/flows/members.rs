@@ -104,7 +104,7 @@ impl Ledger {
         let judges = self.level() >= OCCURRENCES;
         // Only its root makes a backfill wait for other work of its time. Steps with `on: done` would run beside that (PROTOCOL K4).
         let is_other = |(flow, group): (RunId, &Arc<Group>)| flow != id.flow && group.ended_at.is_none();
-        if judges && self.stands_by(run) && started_at.is_none() && self.flows.at(run.job, run.scheduled_at).any(is_other) {
+        if judges && self.stands_by(run) && started_at.is_none() && self.flows.at(run.job, run.scheduled_at, None).any(is_other) {
             self.flows.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
         }
         let Some(member) = self.flows.member_mut(seat.place()).filter(|member| member.open_run() == Some(run.id)) else { return };
@@ -128,7 +128,8 @@ impl Ledger {
         let is_step = matches!(run.trigger, Trigger::After | Trigger::Resume | Trigger::Repeat)
             || !run.is_by_hand && run.ties().is_some_and(|it| !it.after.is_empty());
         let has_lost_backfill = run.trigger == Trigger::Backfill && self.backfill_of(run.id).is_none();
-        is_step && self.membership(run.id).is_none() || has_lost_backfill || self.is_stray_part(run)
+        let has_lost_timer = run.trigger.is_timer() && !self.is_of_timer(run.id);
+        is_step && self.membership(run.id).is_none() || has_lost_backfill || has_lost_timer || self.is_stray_part(run)
     }
 
     pub(crate) fn is_stray_part(&self, run: &OpenRun) -> bool {

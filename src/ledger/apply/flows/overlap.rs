@@ -21,12 +21,13 @@ impl Ledger {
         members.filter_map(|member| self.open.get(&member.open_run()?)).chain(self.whole_runs_of(job)).any(|run| self.is_unreachable(run))
     }
 
-    /// Asks those to end.
+    /// Asks those to end, except the work of timers (PROTOCOL M4).
     pub(crate) fn replace_open(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
-        for flow in self.flows_of(job).map(|(flow, _)| flow).collect::<Vec<_>>() {
+        for flow in self.flows_of(job).map(|(flow, _)| flow).filter(|flow| !self.is_of_timer(*flow)).collect::<Vec<_>>() {
             self.flows.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
         }
-        for run in self.whole_runs_of(job).map(|run| run.id).filter(|run| !self.is_final_run(*run)).collect::<Vec<_>>() {
+        let is_spared = |run: RunId| self.is_final_run(run) || self.is_of_timer(run);
+        for run in self.whole_runs_of(job).map(|run| run.id).filter(|run| !is_spared(*run)).collect::<Vec<_>>() {
             self.cancel_run(turn, at, run, Reason::Replaced);
         }
     }
@@ -51,6 +52,9 @@ impl Ledger {
 
     /// The runs that must end before this one passes the gate.
     pub fn ahead_of(&self, run: &OpenRun) -> Vec<&Arc<OpenRun>> {
+        if let Some(flow) = self.flow_ahead_of(run) {
+            return flow.members.iter().filter_map(|step| self.open.get(&step.open_run()?)).collect();
+        }
         let is_strict = || self.is_strict(run.job);
         let seat = self.flows.seats.get(&run.id).filter(|seat| seat.ticket > 0 && is_strict() && !mutation::is(Mutation::MembersOverlap));
         let Some(seat) = seat else {
@@ -61,7 +65,8 @@ impl Ledger {
         };
         let turn_of = |id: RunId| (self.backfill_of(id).is_some(), self.flows.ticket(id));
         let has_begun = |other: &OpenRun| other.assigned.is_some() || self.level() >= CALENDARS && self.is_spread(other.id);
-        let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (has_begun(other) || turn_of(other.id) < turn_of(run.id));
+        let is_next = |other: &OpenRun| turn_of(other.id) < turn_of(run.id) && self.flow_ahead_of(other).is_none();
+        let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (has_begun(other) || is_next(other));
         let Some(shard) = seat.membership.part else { return self.whole_runs_of(run.job).filter(is_ahead).collect() };
         let twin = |group: &Arc<Group>| {
             let worker = &seat.membership.worker;
@@ -72,11 +77,21 @@ impl Ledger {
         self.fan_outs_of(run.job).filter_map(twin).filter(is_ahead).collect()
     }
 
+    /// The repairs of timers begin at any time, so their flows take turns here (PROTOCOL K7).
+    fn flow_ahead_of(&self, run: &OpenRun) -> Option<&Arc<Group>> {
+        let place = self.membership(run.id).filter(|place| place.resumes > 0 && place.steps > 1)?;
+        let turn = self.flows.rounds.get(&place.id)?.turn;
+        let root = self.group(place.id).filter(|flow| turn > 0 && self.is_strict(flow.job()))?.job();
+        self.flows_of(root).find(|(id, _)| self.flows.rounds.get(id).map_or(0, |round| round.turn) < turn).map(|(_, flow)| flow)
+    }
+
     /// Decides about a member that was just released. Returns the reason if it is skipped. Otherwise it waits at the gate.
     pub(super) fn meet_overlap(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> Option<Reason> {
-        // A repair or a final step is never skipped, and makes no other run skip (PROTOCOL I10, J5, K4).
+        // A repair, a final step or the work of a timer is never skipped, and makes no other run skip (PROTOCOL I10, J5, K4, M4).
         let is_resumed = |run: &OpenRun| self.level() >= OCCURRENCES && self.membership(run.id).is_some_and(|place| place.resumes > 0);
-        let is_live = |run: &OpenRun| self.backfill_of(run.id).is_none() && !is_resumed(run) && !self.is_final_run(run.id);
+        let is_live = |run: &OpenRun| {
+            self.backfill_of(run.id).is_none() && !is_resumed(run) && !self.is_final_run(run.id) && !self.is_of_timer(run.id)
+        };
         let ahead: Vec<Arc<OpenRun>> = self.ahead_of(run).into_iter().filter(|other| is_live(run) && is_live(other)).cloned().collect();
         let spec = ahead.first().and_then(|_| self.job(run.job))?.spec;
         match spec.overlap {

@@ -165,7 +165,8 @@ impl GroupTurn<'_, '_> {
         if let Some(parent) = &member.missing_parent {
             return skip(Reason::Deleted, Some(format!("its parent `{parent}`, or a step before that, was deleted")));
         }
-        if !run.is_by_hand && ledger.is_paused(job, at.max(run.start_at)) && !mutation::is(Mutation::RunsPausedStep) {
+        let ignores_pause = run.is_by_hand || ledger.outlasts_pause(self.id.flow);
+        if !ignores_pause && ledger.is_paused(job, at.max(run.start_at)) && !mutation::is(Mutation::RunsPausedStep) {
             return skip(Reason::Paused, None);
         }
         None

@@ -11,6 +11,7 @@ use chrono_flow_model::flows::member::{
 };
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::runs::timer::{KEY_ENTRY, KEY_VARIABLE};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
 
@@ -24,6 +25,11 @@ impl Ledger {
         {
             let declared = job.parameters();
             given.retain(|name, _| declared.contains_key(name) || name.starts_with(OF_EVENT));
+        }
+        if let Some(key) = self.key_of(run) {
+            let given = given.get_or_insert_default();
+            given.remove(KEY_ENTRY);
+            given.insert(KEY_VARIABLE.into(), key.into());
         }
         if let Some(due) = self.open.get(&run).and_then(|run| self.covered_up_to(self.coverage_source(run)?)) {
             given.get_or_insert_default().insert(LAST_SUCCESS_VARIABLE.into(), due.to_string());

@@ -61,12 +61,23 @@ impl<'a> Parameters<'a> {
 
     /// Checks a run that gets these values, and the defaults of the other parameters.
     pub fn check(self, given: &Values) -> Result<(), Refusal> {
-        self.iter().try_for_each(|parameter| parameter.check(given.get(parameter.name).map(String::as_str)))
+        self.checker(true)(given)
     }
 
     /// Checks only these values, because an earlier step may still write the others.
     pub fn check_given(self, given: &Values) -> Result<(), Refusal> {
-        self.iter().try_for_each(|parameter| given.get(parameter.name).map_or(Ok(()), |value| parameter.check(Some(value))))
+        self.checker(false)(given)
+    }
+
+    /// Like `check` if a run `has_all` its values, or else like `check_given`. It compiles the patterns once, for any number of runs.
+    pub fn checker(self, has_all: bool) -> impl Fn(&Values) -> Result<(), Refusal> {
+        let ruled = Vec::from_iter(self.iter().filter_map(|parameter| parameter.rule.map(|rule| (parameter, rule, rule.matcher()))));
+        move |given| {
+            ruled.iter().try_for_each(|(parameter, rule, allows)| match given.get(parameter.name) {
+                None if !has_all => Ok(()),
+                value => parameter.check_by(rule, allows, value.map(String::as_str)),
+            })
+        }
     }
 
     /// The refusal that has kept a run with these values from starting, if its error is about one.

@@ -1,4 +1,6 @@
-//! Manual runs, and the runs that the database does not have yet.
+//! Manual runs, and the runs that the database does not have yet. `timers` has those for later.
+
+pub(super) mod timers;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,0 +1,51 @@
+//! Imports the timers of the database into a new ledger, and takes out those that may have run (PROTOCOL F9).
+
+use crate::apply::turn::Turn;
+use crate::command::{Effect, Reply};
+use crate::state::Ledger;
+use chrono_flow_model::{JobId, RunId, Timer, Trigger};
+
+/// More due times than workers can have runs for.
+const LOST_TIMES_MAX: usize = 100_000;
+
+impl Ledger {
+    pub(super) fn import_timers(&mut self, turn: &mut Turn, timers: Vec<Timer>, spent: Vec<Timer>) -> Reply {
+        if self.has_begun {
+            return Reply::Refused;
+        }
+        for timer in timers {
+            // They come in the order of their numbers, so a lower one is a repetition.
+            if timer.number <= self.timers.last_number {
+                continue;
+            }
+            // A database that was being written anew can have a timer beside its replacement.
+            if let Some(replaced) = self.timers.get(timer.job, &timer.key).filter(|_| timer.trigger == Trigger::Timer) {
+                self.remove_timer(turn, &replaced);
+            }
+            self.queue_timer(turn, &timer);
+            self.timers.last_number = timer.number;
+            self.timers.unsettled_up_to = Some(timer.number);
+        }
+        spent.iter().for_each(|timer| self.remember_timer(timer));
+        Reply::Done
+    }
+
+    pub(super) fn settle_timers(&mut self, turn: &mut Turn, runs: Vec<(JobId, RunId)>, is_last: bool) {
+        if self.timers.unsettled_up_to.is_none() {
+            return;
+        }
+        for (job, run) in runs {
+            if let Some(timer) = self.timers.of_run(job, run) {
+                if self.work.lost_timers.len() < LOST_TIMES_MAX {
+                    self.work.lost_timers.insert((job, timer.at), ());
+                }
+                self.remember_timer(&timer);
+                self.remove_timer(turn, &timer);
+            }
+        }
+        if is_last {
+            self.timers.unsettled_up_to = None;
+            self.timers.jobs().for_each(|job| turn.touch(Effect::Waiting(job)));
+        }
+    }
+}
