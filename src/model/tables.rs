@@ -28,13 +28,14 @@ pub const REVISIONS: Table = Table {
     name: "job_revisions",
     columns: "job_id revision created_at updated_at effective_from replaced_at author spec ledger ledger_index",
 };
+pub const TIMERS: Table = Table { name: "timers", columns: "number job_id due_at trigger key owner parameters ledger ledger_index" };
 pub const AUDIT: Table = Table { name: "audit", columns: "ledger number record run_id folder at_ms" };
 pub const SET_ASIDE: Table = Table { name: "set_aside", columns: "what error content" };
 pub const RUNS: Table = Table {
     name: "runs",
     columns: "id job_id job_name job_revision trigger retry_of scheduled_at attempt state reason worker_id started_at finished_at \
               exit_code signal error output_bytes output_truncated output_missing skipped_from skipped_count ledger ledger_index \
-              decided_at staged_at parameters cpu_ms memory_peak_bytes flow flow_id part moved_from backfill_id",
+              decided_at staged_at parameters cpu_ms memory_peak_bytes flow flow_id part moved_from backfill_id key",
 };
 pub const OUTPUT: Table = Table { name: "run_output", columns: "run_id offset parts" };
 
@@ -45,6 +46,7 @@ pub const TABLES: &[Table] = &[
     SETTINGS,
     JOBS,
     REVISIONS,
+    TIMERS,
     AUDIT,
     SET_ASIDE,
     Table { name: "fates", columns: "scope step due succeeded failed timed_out cancelled skipped lost recovered" },

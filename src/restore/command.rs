@@ -17,6 +17,9 @@ use chrono_flow_client::screen::{Screen, listed, warn};
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_platform::os::privacy;
 
+const ABOUT_TIMERS: &str = "timers that were deleted or replaced after the backup may be back, and later ones are missing. Timers and \
+    deliveries that are due before jobs run again don't start, and are listed as unknown. To run them: chrono-flow timer repeat JOB";
+
 pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     privacy::begin();
     let destination = destination(command)?;
@@ -24,6 +27,9 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
         .map_err(|error| Failure::Failed(format!("can't restore {}: {error:#}", command.file.display())))?;
     let unopened = |what| format!("the seal of {what} is not valid, so the server leaves it out");
     warn(&backup.unopened.iter().map(unopened).collect::<Vec<_>>());
+    if backup.contents.timers > 0 {
+        warn(&[ABOUT_TIMERS.to_owned()]);
+    }
     if screen.is_json() {
         return screen.json(&as_json(command, &backup)).map(|()| 0);
     }
@@ -89,7 +95,8 @@ fn show_credentials(screen: &Screen, backup: &Verified, is_left_out: bool) -> Re
         let uses = format!("uses left: {}", invitation.uses_left);
         vec![invitation.worker.to_string(), "invitation".to_owned(), uses, screen.when(invitation.expires_at)]
     });
-    let rows: Vec<Vec<String>> = tokens.chain(invitations).collect();
+    let hooks = all.hooks.iter().map(|name| vec![name.clone(), "key of a hook".to_owned(), "starts its job".to_owned(), String::new()]);
+    let rows: Vec<Vec<String>> = tokens.chain(invitations).chain(hooks).collect();
     screen.line(match (rows.is_empty() && all.workers.is_empty(), is_left_out) {
         (true, _) => "The backup has no tokens and no invitations.",
         (false, true) => "These credentials are left out:",
@@ -112,6 +119,7 @@ fn as_json(command: &Restore, backup: &Verified) -> String {
     result["tokens"] = tokens.collect();
     result["invitations"] = json!(all.invitations);
     result["workers"] = json!(all.workers);
+    result["hooks"] = json!(all.hooks);
     result["has_credentials"] = json!(!command.without_credentials);
     result["is_written"] = json!(!command.dry_run);
     result["is_on_hold"] = json!(!command.resume);

@@ -72,6 +72,17 @@ pub struct RunFilter {
     pub until: Option<UnixMs>,
 }
 
+impl RunFilter {
+    /// The lowest and the highest id of its jobs.
+    pub(crate) fn jobs(&self) -> (i64, i64) {
+        self.job.map_or((i64::MIN, i64::MAX), |job| (job.0, job.0))
+    }
+
+    pub(crate) fn state_names(&self) -> Vec<&'static str> {
+        RunState::ALL.into_iter().filter(|state| self.states.is_empty() || self.states.contains(state)).map(RunState::name).collect()
+    }
+}
+
 /// A position in the history. It is sorted by `scheduled_at`, then by attempt, then by id, all descending. The attempts of one fire share
 /// their instant, and their ids have no order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -4,6 +4,7 @@
 //! - `reader`, `writer` and `binding` are the interface: one trait for the API, one for the recorder, and one for the start of a node.
 //!   `filter` and `error` have the types that they share. `scan` finds runs by conditions that have no index.
 //! - `settings` has the rows of settings, and `seal` protects them. `transfer` reads and writes the whole database for backups.
+//! - `timers` has the rows of waiting timers.
 //! - `released` has the trait `Store`, for other programs.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
@@ -12,7 +13,7 @@
 //! - Each row has the ledger number and the index that it comes from. Only a later write replaces it (PROTOCOL F1). If one entry changes a
 //!   job several times, the higher revision is later.
 //! - A ledger can't write if one with a higher number has claimed the database (F1).
-//! - There are two lanes: changes and runs. A transaction writes rows and moves the position of their lane. So the position never covers
+//! - There are three lanes: changes, runs and timers. A transaction writes rows and moves the position of their lane. So it never covers
 //!   missing rows (F2, F6).
 //! - It does not repeat the checks of the ledger: names need not be unique, and there are no foreign keys (F4). A row that can't be written
 //!   is set aside.
@@ -35,16 +36,18 @@ mod scan;
 pub mod seal;
 mod settings;
 pub mod sqlite;
+mod timers;
 pub mod transfer;
 mod writer;
 
 pub use error::{Result, StoreError};
 pub use filter::{JobFilter, RunCursor, RunFilter};
-pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput};
+pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput, TIMERS_AT_TIME_MAX, is_unsuccessful};
 pub use settings::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
 pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, RecordBatch, Recorded, Retention, RunRecord, SetAside, Step};
 
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;
 pub use scan::{Read, RunSelection, Scan, Scanned};
+pub use timers::{StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 pub use writer::{HistorySize, HistoryWriter, Pruned, Spared};

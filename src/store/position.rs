@@ -2,11 +2,11 @@
 
 use super::{Result, Step, StoreError};
 
-/// The position of both lanes if a ledger writes without a claim. This happens if the database was replaced by an older copy from before
+/// The position of all lanes if a ledger writes without a claim. This happens if the database was replaced by an older copy from before
 /// the claim. So everything that this ledger has recorded is lost.
 pub(super) const LOST: i64 = -1;
 
-/// The stored state of a lane. Both lanes have the same ledger.
+/// The stored state of a lane. All lanes have the same ledger.
 #[derive(Clone, Copy)]
 pub(super) struct Position {
     /// The ledger that claimed the database last. 0 if there was none.

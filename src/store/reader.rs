@@ -1,8 +1,12 @@
 //! Reads of the database. The HTTP server gets nothing else of it.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 
-use chrono_flow_model::{AuditRecord, Fates, JobId, JobRecord, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, Fates, JobId, JobRecord, OutputPart, Reason, Revision, Run, RunId, RunState, Scope, TimerName, Unexplained, UnixMs,
+};
 
 use super::error::Result;
 use super::filter::{JobFilter, RunCursor, RunFilter};
@@ -13,6 +17,8 @@ pub const AUDIT_OF_RUN_MAX: u32 = 10;
 pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
 /// A query reads at most this many runs of one flow.
 pub(super) const FLOW_RUNS_MAX: u32 = 250_000;
+/// A query by due time reads at most this many runs of timers for each job, time and state.
+pub const TIMERS_AT_TIME_MAX: usize = 100;
 /// A search passes over this many runs of backfills with one query.
 const PASSED_AT_ONCE: u32 = 1_000;
 
@@ -39,7 +45,8 @@ pub trait HistoryReader: Send + Sync + 'static {
         runs.retain(|run| run.flow.as_ref().is_some_and(|own| own.id == flow) && !(step.is_some() && run.is_part()));
         Ok(runs)
     }
-    /// The runs of these jobs for these due times, in any order, without the parts of flows. It may leave out those in `known`.
+    /// The runs of these jobs for these due times, in any order, without the parts of flows. It may leave out those in `known`,
+    /// and those of timers beyond `TIMERS_AT_TIME_MAX`.
     async fn runs_at(&self, times: &[(JobId, UnixMs)], _known: &[RunId]) -> Result<Vec<Run>> {
         let mut runs = Vec::new();
         for &(job, due) in times {
@@ -47,6 +54,28 @@ pub trait HistoryReader: Send + Sync + 'static {
             runs.extend(self.runs(&filter, None, FLOW_RUNS_MAX).await?.into_iter().filter(|run| !run.is_part() || run.is_stray_part()));
         }
         Ok(runs)
+    }
+    /// Like `runs`, for the timers and deliveries with this key.
+    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        let runs = self.runs(filter, after, FLOW_RUNS_MAX).await?.into_iter();
+        Ok(runs.filter(|run| run.key.as_deref() == Some(key)).take(limit as usize).collect())
+    }
+    /// The runs with these jobs, due times and keys, in any order, without parts.
+    async fn runs_of_timers(&self, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
+        let times = BTreeSet::from_iter(timers.iter().map(|timer| (timer.job, timer.due)));
+        let runs = self.runs_at(&Vec::from_iter(times), &[]).await?.into_iter();
+        Ok(runs.filter(|run| TimerName::of(run).is_some_and(|name| timers.contains(&name))).collect())
+    }
+    /// The next timers and deliveries that have a run without success, in their order. A later try may have done their work.
+    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
+        let mut runs = self.runs(&RunFilter::default(), None, FLOW_RUNS_MAX).await?;
+        runs.retain(is_unsuccessful);
+        let names = BTreeSet::from_iter(runs.iter().filter_map(TimerName::of).filter(|name| name > after));
+        Ok(names.into_iter().take(limit as usize).collect())
+    }
+    /// Whether any run may belong to a timer or a delivery.
+    async fn has_keys(&self) -> Result<bool> {
+        Ok(true)
     }
     /// The runs of these flows, in any order, without parts. The id of a flow has its due time.
     async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
@@ -118,6 +147,11 @@ pub trait HistoryReader: Send + Sync + 'static {
     async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>>;
     /// The audit records about starting, cancelling, repeating or marking this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
+}
+
+/// Whether `unsuccessful_timers` finds a timer by this run.
+pub fn is_unsuccessful(run: &Run) -> bool {
+    run.state != RunState::Succeeded || matches!(run.reason, Some(Reason::FlowLost | Reason::RolledBack))
 }
 
 /// The names of the states in which runs are recorded.

@@ -30,6 +30,8 @@ pub struct RunSelection {
     pub worker: Option<String>,
     pub trigger: Option<Trigger>,
     pub backfill: Option<RunId>,
+    /// The key of a timer or a delivery. The database has an index for it, but the ledger has none.
+    pub key: Option<String>,
 }
 
 impl RunSelection {
@@ -39,13 +41,14 @@ impl RunSelection {
 
     /// Whether an index has all conditions.
     pub fn is_indexed(&self) -> bool {
-        self.folder.is_none() && self.job_name.is_none() && self.worker.is_none() && self.trigger.is_none() && self.backfill.is_none()
+        *self == RunSelection::of(self.filter.clone())
     }
 
     /// Checks the conditions without an index, apart from the folder. Only the ledger knows the folder of a job.
     pub fn accepts(&self, run: &Run) -> bool {
         self.trigger.is_none_or(|trigger| trigger == run.trigger)
             && self.backfill.is_none_or(|id| run.backfill_id == Some(id))
+            && (self.key.is_none() || self.key == run.key)
             && self.job_name.as_ref().is_none_or(|name| same(&run.job_name, name))
             && self.worker.as_ref().is_none_or(|worker| run.worker_id.as_ref().is_some_and(|id| same(&id.0, worker)))
     }

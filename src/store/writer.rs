@@ -11,11 +11,12 @@ use super::error::Result;
 use super::filter::RunCursor;
 use super::reader::HistoryReader;
 use super::settings::{SettingsChange, StoredSettings};
+use super::timers::{StoredTimer, TimerBatch, TimersWritten};
 
 #[async_trait]
 pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Claims the database for the ledger with this number. From now on, ledgers with a lower number can't write (PROTOCOL A5, F1). The
-    /// first claim sets both lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
+    /// first claim sets all lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
     async fn claim(&self, ledger: u64) -> Result<Claim>;
     /// Raises `Claim::newest_job` to this id, so that the ids of a later ledger begin after those of this one (PROTOCOL A5).
     async fn reserve_jobs(&self, _up_to: JobId) -> Result<()> {
@@ -43,6 +44,14 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Writes history, and moves the lane of runs. Sets aside rows that can't be written. Any other error affects the whole batch, which
     /// can then be written again.
     async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded>;
+    /// Writes timers, and moves their lane (PROTOCOL F9). By default, the database keeps none.
+    async fn record_timers(&self, _step: Step, _batch: TimerBatch) -> Result<TimersWritten> {
+        Ok(TimersWritten::Done)
+    }
+    /// Timers with numbers greater than `after`, in that order, for a new ledger.
+    async fn timers_to_import(&self, _after: u64, _limit: u32) -> Result<Vec<StoredTimer>> {
+        Ok(Vec::new())
+    }
     /// Writes audit records. Existing ones don't change.
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()>;
     /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL

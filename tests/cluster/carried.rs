@@ -18,7 +18,7 @@ const SINGLE_ROWS: &str =
     "SELECT hex(cluster_id), newest_job, ledger, up_to, deleted_up_to = 5 AND run_count = (SELECT count(*) FROM runs) FROM meta, due";
 const SINGLE_IN_BOTH: &str = "due.up_to meta.cluster_id meta.deleted_up_to meta.newest_job restored.backup_at restored.is_on_hold";
 /// Each database keeps these for itself, and a restore derives them.
-const ONLY_SQLITE: &str = "due.only meta.changes_up_to meta.checks meta.ledger meta.only meta.run_count meta.runs_up_to";
+const ONLY_SQLITE: &str = "due.only meta.changes_up_to meta.checks meta.ledger meta.only meta.run_count meta.runs_up_to meta.timers_up_to";
 const ONLY_POSTGRES: &str = "checks.is_one checks.number due.is_one lanes.ledger lanes.name lanes.up_to meta.is_one output_days.day \
                              run_days.day run_days.runs run_output.day runs.day runs.output_day";
 

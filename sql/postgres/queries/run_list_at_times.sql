@@ -1,6 +1,6 @@
 -- The runs of the jobs $1 for the due times $2 on the days $3, without parts and without the ids $6. It plans only for the partitions $4.
 -- The index needs one search for each state. Most of the states $5 are rare, so `place` has only those that occur in this span of time.
--- OFFSET keeps the planner from a join that reads a whole partition.
+-- OFFSET keeps the planner from a join that reads a whole partition. Each search gives at most $7 runs with a key.
 WITH wanted AS (SELECT * FROM unnest($1::bigint[], $2::bigint[], $3::integer[]) AS wanted (job_id, due, day)),
 place AS MATERIALIZED (
     SELECT days.day, states.state
@@ -19,8 +19,9 @@ CROSS JOIN LATERAL (
     SELECT
         id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
         exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id
+        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key, count(key) OVER (ROWS UNBOUNDED PRECEDING) AS keys
     FROM runs
     WHERE job_id = wanted.job_id AND state = place.state AND day = place.day AND scheduled_at = wanted.due
         AND day = ANY($4) AND part IS NULL AND id <> ALL($6)
     OFFSET 0) AS listed
+WHERE listed.key IS NULL OR listed.keys <= $7

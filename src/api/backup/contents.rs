@@ -5,12 +5,14 @@ use std::fmt;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use chrono_flow_model::tables::{AUDIT, Batch, JOBS, META, OUTPUT, REVISIONS, RUNS};
+use chrono_flow_model::tables::{AUDIT, Batch, JOBS, META, OUTPUT, REVISIONS, RUNS, TIMERS};
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Contents {
     pub jobs: usize,
     pub revisions: usize,
+    /// With the deliveries of hooks.
+    pub timers: usize,
     pub audit_records: usize,
     pub runs: usize,
     /// As it is stored, with its times and streams.
@@ -30,6 +32,7 @@ impl Contents {
             META => self.runs_expected = cells("run_count").find_map(|cell| cell.integer()).unwrap_or_default(),
             JOBS => self.jobs += rows.len(),
             REVISIONS => self.revisions += rows.len(),
+            TIMERS => self.timers += rows.len(),
             AUDIT => self.audit_records += rows.len(),
             RUNS => self.runs += rows.len(),
             OUTPUT => self.output_bytes += cells("parts").map(|cell| cell.bytes().len()).sum::<usize>(),

@@ -5,7 +5,7 @@ use std::io::Read;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::tables::{BATCH_ROWS_MAX, Batch, Cell, TABLES};
+use chrono_flow_model::tables::{BATCH_ROWS_MAX, Batch, Cell, RUNS, TABLES, TIMERS};
 
 use super::frames::{BackupError, Chain, Frames, MAGIC};
 
@@ -55,8 +55,18 @@ impl Writer {
         (Writer(chain), [MAGIC, &first].concat())
     }
 
-    pub fn rows(&mut self, Batch { table, rows }: Batch) -> Vec<u8> {
-        self.part(&Part::Rows { table: table.name, columns: table.columns().collect(), rows })
+    /// A file names timers and keys only if there are any, so that release 3 can restore the others.
+    pub fn rows(&mut self, Batch { table, mut rows }: Batch) -> Vec<u8> {
+        if *table == TIMERS && rows.is_empty() {
+            return Vec::new();
+        }
+        let mut columns = Vec::from_iter(table.columns());
+        let key = RUNS.at("key");
+        if *table == RUNS && rows.iter().all(|row| row.get(key) == Some(&Cell::Null)) {
+            columns.remove(key);
+            rows.iter_mut().for_each(|row| drop(row.remove(key)));
+        }
+        self.part(&Part::Rows { table: table.name, columns, rows })
     }
 
     /// Marks a file with policies, or with tokens or targets of owners. Release 3 would restore them without their limits.

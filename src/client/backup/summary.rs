@@ -20,6 +20,7 @@ pub fn show(screen: &Screen, head: &Head, contents: &Contents) -> Result<(), Fai
         ("version", with_commit(Some(&head.version), head.git_commit.as_deref())),
         ("jobs", contents.jobs.to_string()),
         ("revisions", contents.revisions.to_string()),
+        ("timers", contents.timers.to_string()),
         ("runs", contents.runs.to_string()),
         ("output", if head.has_output { HumanBytes(contents.output_bytes as u64).to_string() } else { "left out".to_owned() }),
         ("audit records", contents.audit_records.to_string()),

@@ -23,6 +23,8 @@ use chrono_flow_model::{JobId, JobRecord};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::{Claim, StoreError, StoredSettings};
 
+use super::timers;
+
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
 /// The pause after a failure, and between checks of a busy ledger.
@@ -114,7 +116,10 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
             log::info!("reading the jobs from the database: {} so far", inner.shared.current().job_count());
         }
     }
+    timers::import::read(inner).await?;
     let usual = begin(engine, claim).await?;
+    // After a restore, the original can run more of them until the hold ends.
+    timers::import::settle(inner, usual.watermark, stored.mark.is_none()).await?;
     // A restored database stays as its backup has it.
     if claim.newest_job > 0 && stored.mark.is_none() {
         inner.volatile.database.note(inner.store.reserve_jobs(JobId(usual.next_job - 1)).await)?;

@@ -13,6 +13,7 @@ use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{ChangeRecord, HistoryWriter, RecordBatch, Result, RunRecord, Step};
 
 use super::revisions::{BATCH_ROWS_MAX, write_jobs};
+use super::timers;
 
 /// Can be repeated.
 pub async fn rescue(ledger: &Ledger, store: &dyn HistoryWriter, secret: Option<&ClusterSecret>) -> Result<()> {
@@ -34,6 +35,7 @@ pub async fn rescue(ledger: &Ledger, store: &dyn HistoryWriter, secret: Option<&
         let batch = RecordBatch { runs: runs.by_ref().take(BATCH_ROWS_MAX).collect(), ..RecordBatch::default() };
         store.record_runs(step(Lane::Runs), batch).await?;
     }
+    timers::lane::rescue(store, ledger).await?;
     store.record_audit(ledger.audit().collect()).await?;
 
     let keys = keys(secret);

@@ -17,6 +17,7 @@ use super::sql::sql;
 pub(super) enum Lane {
     Changes,
     Runs,
+    Timers,
 }
 
 impl Lane {
@@ -24,6 +25,7 @@ impl Lane {
         match self {
             Lane::Changes => "changes",
             Lane::Runs => "runs",
+            Lane::Timers => "timers",
         }
     }
 

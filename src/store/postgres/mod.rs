@@ -8,7 +8,7 @@
 //! - The history has one partition for each day (`days`), which retention drops as a whole (`retention`).
 //! - The SQL is in `sql/postgres`: numbered migrations, and one file for each query.
 //!
-//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings` and `audit` read and write one topic each, and `transfer` all for backups.
+//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings`, `timers` and `audit` have one topic each, and `transfer` all for backups.
 //! `sift` sets aside the rows that can't be written.
 //! `connection` reaches the server, `rights` explains its refusals, and `sql` finds the queries.
 
@@ -26,8 +26,10 @@ mod schema;
 mod settings;
 mod sift;
 mod sql;
+mod timers;
 pub mod transfer;
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -45,11 +47,14 @@ use self::connection::error::{Fault, Outcome};
 use self::connection::hosts::Connector;
 use self::sql::sql;
 
-use chrono_flow_model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, TimerName, Unexplained, UnixMs,
+};
 
 use super::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
+    Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings, StoredTimer, TimerBatch,
+    TimersWritten,
 };
 
 /// The timeout of a call, including the wait for a connection.
@@ -281,6 +286,22 @@ impl HistoryReader for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| runs::at_times(&session, times, known))
     }
 
+    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        with_session!(self, CALL_MS_MAX, |session| timers::runs_with_key(&session, key, filter, after, limit))
+    }
+
+    async fn runs_of_timers(&self, names: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
+        with_session!(self, CALL_MS_MAX, |session| timers::runs_of(&session, names))
+    }
+
+    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
+        with_session!(self, CALL_MS_MAX, |session| timers::unsuccessful(&session, after, limit))
+    }
+
+    async fn has_keys(&self) -> Result<bool> {
+        with_session!(self, CALL_MS_MAX, |session| timers::has_keys(&session))
+    }
+
     async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
         with_session!(self, CALL_MS_MAX, |session| runs::steps_of_flows(&session, flows))
     }
@@ -372,6 +393,14 @@ impl HistoryWriter for PostgresStore {
 
     async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
         with_session!(self, BULK_MS_MAX, |session| runs::record(&mut session, step, &batch))
+    }
+
+    async fn record_timers(&self, step: Step, batch: TimerBatch) -> Result<TimersWritten> {
+        with_session!(self, BULK_MS_MAX, |session| timers::record(&mut session, step, &batch))
+    }
+
+    async fn timers_to_import(&self, after: u64, limit: u32) -> Result<Vec<StoredTimer>> {
+        with_session!(self, BULK_MS_MAX, |session| timers::to_import(&session, after, limit))
     }
 
     async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {

@@ -10,7 +10,7 @@ use super::sql::sql;
 
 /// Matches the names of all our tables: those of the migrations, of the upgrade from release 1, and the partitions.
 const TABLES: &str = "^(chrono_flow_schema|meta|lanes|checks|jobs|job_revisions|run_days|output_days|set_aside|fates|due|unexplained|\
-                      durations|audit|failures|settings|restored|cluster|release_1|release_1_logs|last_successes|\
+                      durations|audit|failures|settings|restored|cluster|release_1|release_1_logs|last_successes|timers|\
                       (runs|run_output)(_undated|_[0-9_]+)?)$";
 
 /// Converts a fault. If rights or the tables of another program have caused it, the message says what to do.

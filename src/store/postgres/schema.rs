@@ -17,7 +17,7 @@ use super::connection::statement::{execute, one, query};
 use super::rights;
 
 /// In the order of their versions. Never change a migration that was released.
-const MIGRATIONS: [(&str, &str); 10] = [
+const MIGRATIONS: [(&str, &str); 11] = [
     ("V1__jobs_and_history", include_str!("../../../sql/postgres/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/postgres/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/postgres/migrations/V3__audit.sql")),
@@ -28,6 +28,7 @@ const MIGRATIONS: [(&str, &str); 10] = [
     ("V8__settings", include_str!("../../../sql/postgres/migrations/V8__settings.sql")),
     ("V9__flows", include_str!("../../../sql/postgres/migrations/V9__flows.sql")),
     ("V10__calendars", include_str!("../../../sql/postgres/migrations/V10__calendars.sql")),
+    ("V11__timers", include_str!("../../../sql/postgres/migrations/V11__timers.sql")),
 ];
 /// The table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "chrono_flow_schema";

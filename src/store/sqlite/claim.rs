@@ -11,10 +11,11 @@ use crate::position::{LOST, Position, signed};
 use crate::{Claim, Result, StoreError};
 use chrono_flow_model::ClusterId;
 
-/// The positions of the two lanes.
+/// The positions of the lanes.
 pub(super) struct Lanes {
     pub(super) changes: Position,
     pub(super) runs: Position,
+    pub(super) timers: Position,
 }
 
 pub(super) fn cluster_of(connection: &Connection) -> Result<Option<ClusterId>> {
@@ -46,9 +47,10 @@ pub(super) fn claim(connection: &Connection, ledger: u64) -> Result<Claim> {
 }
 
 pub(super) fn lanes(connection: &Connection) -> Result<Lanes> {
-    let read = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?));
-    let (ledger, changes, runs) = connection.prepare_cached(sql!("meta_lanes"))?.query_row([], read)?;
-    Ok(Lanes { changes: Position { ledger, up_to: changes }, runs: Position { ledger, up_to: runs } })
+    let read = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?));
+    let (ledger, changes, runs, timers) = connection.prepare_cached(sql!("meta_lanes"))?.query_row([], read)?;
+    let [changes, runs, timers] = [changes, runs, timers].map(|up_to| Position { ledger, up_to });
+    Ok(Lanes { changes, runs, timers })
 }
 
 /// The lanes, for a write by this ledger.

@@ -6,7 +6,7 @@
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 //!
-//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings` and `audit` read and write one topic each, and `transfer` all for backups.
+//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings`, `timers` and `audit` have one topic each, and `transfer` all for backups.
 //! `error` tells bad rows from a failing database, and `aside` keeps these rows.
 //! `open` checks the file and updates its schema, and `sql` finds the queries. `retention` deletes old history.
 
@@ -23,8 +23,10 @@ mod retention;
 mod runs;
 mod settings;
 mod sql;
+mod timers;
 pub mod transfer;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -35,11 +37,14 @@ use tokio::time::timeout;
 use self::queue::Queue;
 use self::sql::sql;
 
-use chrono_flow_model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, TimerName, Unexplained, UnixMs,
+};
 
 use super::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, PastPage, Pruned, RecordBatch,
-    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput, StoredSettings,
+    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput, StoredSettings, StoredTimer,
+    TimerBatch, TimersWritten,
 };
 
 /// How many threads read, each with its own connection.
@@ -142,6 +147,26 @@ impl HistoryReader for SqliteStore {
         self.read(move |connection| runs::at_times(connection, &times, &known)).await
     }
 
+    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        let key = key.to_owned();
+        let filter = filter.clone();
+        self.read(move |connection| timers::keys::runs_with_key(connection, &key, &filter, after, limit)).await
+    }
+
+    async fn runs_of_timers(&self, names: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
+        let names = names.clone();
+        self.read(move |connection| timers::keys::runs_of(connection, &names)).await
+    }
+
+    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
+        let after = after.clone();
+        self.read(move |connection| timers::keys::unsuccessful(connection, &after, limit)).await
+    }
+
+    async fn has_keys(&self) -> Result<bool> {
+        self.read(timers::keys::has_keys).await
+    }
+
     async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
         let flows = flows.to_vec();
         self.read(move |connection| runs::steps_of_flows(connection, &flows)).await
@@ -242,6 +267,14 @@ impl HistoryWriter for SqliteStore {
         let output: usize = batch.output.iter().flat_map(|page| &page.parts).map(|part| part.bytes.len()).sum();
         let rows = batch.runs.len() + batch.output.len() + output / OUTPUT_BYTES_PER_ROW;
         self.write(rows, move |connection| runs::record(connection, step, &batch)).await
+    }
+
+    async fn record_timers(&self, step: Step, batch: TimerBatch) -> Result<TimersWritten> {
+        self.write(batch.put.len() + batch.gone.len(), move |connection| timers::record(connection, step, &batch)).await
+    }
+
+    async fn timers_to_import(&self, after: u64, limit: u32) -> Result<Vec<StoredTimer>> {
+        self.read(move |connection| timers::to_import(connection, after, limit)).await
     }
 
     async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {

@@ -20,7 +20,7 @@ use chrono_flow_platform::os::disk::{LOG_BYTES_MAX, Room};
 /// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
 /// In the order of their versions. Never change a migration that was released.
-pub(super) const MIGRATIONS: [(&str, &str); 10] = [
+pub(super) const MIGRATIONS: [(&str, &str); 11] = [
     ("V1__jobs_and_history", include_str!("../../../sql/sqlite/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/sqlite/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/sqlite/migrations/V3__audit.sql")),
@@ -31,6 +31,7 @@ pub(super) const MIGRATIONS: [(&str, &str); 10] = [
     ("V8__settings", include_str!("../../../sql/sqlite/migrations/V8__settings.sql")),
     ("V9__flows", include_str!("../../../sql/sqlite/migrations/V9__flows.sql")),
     ("V10__calendars", include_str!("../../../sql/sqlite/migrations/V10__calendars.sql")),
+    ("V11__timers", include_str!("../../../sql/sqlite/migrations/V11__timers.sql")),
 ];
 /// The name of refinery's table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "refinery_schema_history";

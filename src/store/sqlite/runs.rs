@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use rusqlite::types::ValueRef;
 use rusqlite::{CachedStatement, Connection, Row, params};
 use serde_json::json;
 use uuid::Uuid;
@@ -14,7 +15,7 @@ use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::{FLOW_RUNS_MAX, final_states};
+use crate::reader::{FLOW_RUNS_MAX, TIMERS_AT_TIME_MAX, final_states};
 use crate::{RecordBatch, Recorded, Result, RunCursor, RunFilter, RunRecord, Step, StoreError};
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
@@ -113,6 +114,7 @@ fn write_run(
         run.flow.as_ref().and_then(|flow| flow.part),
         run.moved_from.map(|at| at.0),
         run.backfill_id.as_ref().map(|id| id.0.as_bytes()),
+        run.key,
     ];
     if insert.execute(values)? == 1 {
         return Ok(Written::New);
@@ -138,7 +140,18 @@ pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known
     times.iter().for_each(|(job, due)| jobs.entry(due.0).or_default().push(job.0));
     let due = || times.iter().map(|(_, due)| due.0);
     let values = params![json!(jobs).to_string(), json!(final_states()).to_string(), json!(known).to_string(), due().min(), due().max()];
-    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(values, read)?.collect()
+    let mut timers: BTreeMap<(i64, i64, String), usize> = BTreeMap::new();
+    let read_some = |row: &Row<'_>| {
+        if row.get_ref(29)? != ValueRef::Null {
+            let count = timers.entry((row.get(1)?, row.get(6)?, row.get(8)?)).or_default();
+            *count += 1;
+            if *count > TIMERS_AT_TIME_MAX {
+                return Ok(None);
+            }
+        }
+        read(row).map(Some)
+    };
+    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(values, read_some)?.filter_map(Result::transpose).collect()
 }
 
 pub(super) fn steps_of_flows(connection: &Connection, flows: &[RunId]) -> Result<Vec<Run>> {
@@ -212,7 +225,7 @@ pub(super) fn deleted_up_to(connection: &Connection) -> Result<Option<UnixMs>> {
 }
 
 /// Reads a run from the columns of a row. All queries of runs use the same order.
-fn read(row: &Row<'_>) -> Result<Run> {
+pub(super) fn read(row: &Row<'_>) -> Result<Run> {
     let id = RunId(uuid(&row.get::<_, Vec<u8>>(0)?)?);
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
     let trigger: String = row.get(4)?;
@@ -250,6 +263,7 @@ fn read(row: &Row<'_>) -> Result<Run> {
         flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.get::<_, Option<Vec<u8>>>(28)?.map(|id| uuid(&id).map(RunId)).transpose()?,
+        key: row.get(29)?,
         waits_for: None,
         cpu_ms: row.get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,

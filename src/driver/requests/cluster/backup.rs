@@ -13,6 +13,7 @@ use chrono_flow_ledger::{Lane, Ledger};
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::settings::OPEN_RUNS;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::{Step, TimerBatch, TimersWritten};
 
 /// The longest wait for the recorder, and the pause between checks.
 const RECORDER_WAIT: Duration = Duration::from_secs(20);
@@ -76,5 +77,17 @@ async fn is_recorded(inner: &EngineState, asked: &Ledger, secret: &ClusterSecret
     let has_settings = opened.place >= Some((asked.number(), asked.applied())) || opened.settings == recorded::settings(&ledger);
     let has_audit = ledger.audit().next().is_none_or(|oldest| oldest.number > asked.audit_newest().0);
     let has_runs = ledger.unrecorded_up_to(asked.applied()).next().is_none();
-    Ok(has_settings && opened.missing.is_empty() && has_audit && has_runs && ledger.recorded_up_to(Lane::Changes) >= asked.newest_change())
+    let has_jobs = ledger.recorded_up_to(Lane::Changes) >= asked.newest_change();
+    let has_timers = has_timers(inner, &ledger, asked.applied()).await?;
+    Ok(has_settings && opened.missing.is_empty() && has_audit && has_runs && has_jobs && has_timers)
+}
+
+/// Whether the database has the changes of timers up to this entry. An empty batch shows that it has lost none of them since.
+async fn has_timers(inner: &EngineState, ledger: &Ledger, index: u64) -> Result<bool, EngineError> {
+    let lane = ledger.timers().unrecorded();
+    if lane.first_index().is_some_and(|first| first <= index) {
+        return Ok(false);
+    }
+    let step = Step { ledger: ledger.number(), from: lane.recorded_up_to(), to: lane.recorded_up_to() };
+    Ok(ledger.timers().last_number() == 0 || inner.store.record_timers(step, TimerBatch::default()).await? == TimersWritten::Done)
 }

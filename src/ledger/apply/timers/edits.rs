@@ -59,7 +59,8 @@ impl Ledger {
     }
 
     fn size_limit(&self, job: JobId, grows: bool) -> Option<TimerResult> {
-        let bytes = self.timers.usage.bytes;
+        // Jobs count too, because both must fit into one snapshot.
+        let bytes = self.timers.usage.bytes.saturating_add(self.jobs_bytes.min(TIMERS_BYTES_MAX / 4 * 3));
         let has_reserve = || {
             let top = self.jobs.get(&job).map_or("", |job| top_of(job.head().name));
             !top.is_empty() && self.timers.usage_in(top).bytes < TIMERS_RESERVE_BYTES && bytes < TIMERS_BYTES_MAX + TIMERS_BYTES_MAX / 4

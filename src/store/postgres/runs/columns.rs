@@ -85,6 +85,7 @@ pub(super) struct Columns<'a> {
     part: Vec<Option<i64>>,
     moved_from: Vec<Option<i64>>,
     backfill_id: Vec<Option<Uuid>>,
+    key: Vec<Option<Cow<'a, str>>>,
 }
 
 impl<'a> Columns<'a> {
@@ -142,9 +143,10 @@ impl<'a> Columns<'a> {
         put(&mut self.part, place, run.flow.as_ref().and_then(|flow| flow.part).map(i64::from));
         put(&mut self.moved_from, place, run.moved_from.map(|at| at.0));
         put(&mut self.backfill_id, place, run.backfill_id.map(|id| id.0));
+        put(&mut self.key, place, run.key.as_deref().map(escape));
     }
 
-    pub(super) fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 35] {
+    pub(super) fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 36] {
         [
             &self.day,
             &self.id,
@@ -181,6 +183,7 @@ impl<'a> Columns<'a> {
             &self.part,
             &self.moved_from,
             &self.backfill_id,
+            &self.key,
         ]
     }
 }

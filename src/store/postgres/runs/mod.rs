@@ -14,7 +14,7 @@ use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_page};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::{FLOW_RUNS_MAX, final_states};
+use crate::reader::{FLOW_RUNS_MAX, TIMERS_AT_TIME_MAX, final_states};
 use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
@@ -73,8 +73,9 @@ impl<'a> Work<'a> {
     /// Moves the runs of backfills and their output to their partitions. A correction or a page may come without naming its backfill.
     async fn place_backfills(&mut self, client: &Client, batch: &RecordBatch) -> Outcome<()> {
         let runs = || batch.runs.iter().map(|record| &record.run);
-        let is_clear =
-            |run: &&Run| run.backfill_id.is_some() || matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp | Trigger::Manual);
+        let is_clear = |run: &&Run| {
+            run.backfill_id.is_some() || run.key.is_some() || matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp | Trigger::Manual)
+        };
         let mut unclear: HashSet<RunId> = runs().filter(|run| !is_clear(run)).map(|run| run.id).collect();
         unclear.extend(self.pages.iter().map(|page| page.run));
         for run in runs().filter(is_clear) {
@@ -212,7 +213,7 @@ pub(super) async fn at_times(session: &Session, times: &[(JobId, UnixMs)], known
     let (jobs, due): (Vec<i64>, Vec<i64>) = times.iter().map(|(job, due)| (job.0, due.0)).unzip();
     let days = Vec::from_iter(times.iter().map(|(_, due)| days::bound(*due)));
     let known = Vec::from_iter(known.iter().map(|run| run.0));
-    let values: Values<'_> = &[&jobs, &due, &days, &partitions(&days), &final_states(), &known];
+    let values: Values<'_> = &[&jobs, &due, &days, &partitions(&days), &final_states(), &known, &(TIMERS_AT_TIME_MAX as i64)];
     session.alone(sql!("run_list_at_times"), values).await?.iter().map(read).collect()
 }
 
@@ -229,12 +230,12 @@ async fn steps_of(client: &Client, flows: &[RunId]) -> Outcome<Vec<Run>> {
 }
 
 /// The partitions that can have runs for these days, each once.
-fn partitions(days: &[i32]) -> Vec<i32> {
+pub(super) fn partitions(days: &[i32]) -> Vec<i32> {
     Vec::from_iter(BTreeSet::from_iter(days.iter().copied().chain([UNDATED])))
 }
 
 pub(super) async fn list(session: &Session, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Outcome<Vec<Run>> {
-    let states = names(if filter.states.is_empty() { &RunState::ALL } else { &filter.states });
+    let states = filter.state_names();
     let top = RunCursor::top(filter.until, after);
     let (at, attempt, id) = (top.scheduled_at.0, i64::from(top.attempt), top.id.0);
     let since = filter.since.unwrap_or(UnixMs(i64::MIN));
@@ -296,7 +297,7 @@ pub(super) async fn last_times(session: &Session, jobs: &[JobId], until: UnixMs,
 }
 
 /// Reads a run from the columns of a row. All queries of runs use the same order.
-fn read(row: &Row) -> Outcome<Run> {
+pub(super) fn read(row: &Row) -> Outcome<Run> {
     let id = RunId(row.try_get(0)?);
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
     let reason: Option<&str> = row.try_get(9)?;
@@ -331,6 +332,7 @@ fn read(row: &Row) -> Outcome<Run> {
         flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.try_get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.try_get::<_, Option<Uuid>>(28)?.map(RunId),
+        key: row.try_get::<_, Option<String>>(29)?.map(unescape),
         waits_for: None,
         cpu_ms: row.try_get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.try_get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,

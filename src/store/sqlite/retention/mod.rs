@@ -69,7 +69,8 @@ fn choose(connection: &Connection, retention: Retention, spared: Spared, after: 
                 *answers.entry((job, due)).or_insert(answer)
             }
         };
-        if stays {
+        // Any number of timers can have one due time, so they are never spared.
+        if stays && !connection.prepare_cached(sql!("run_has_key"))?.query_row([run.id.0.as_bytes()], |row| row.get::<_, bool>(0))? {
             pruned.spared += 1;
             pruned.passed = Some(run);
         } else {

@@ -1,0 +1,23 @@
+-- The position of the lane of timers (PROTOCOL F9).
+ALTER TABLE lanes DROP CONSTRAINT IF EXISTS lanes_name_check;
+INSERT INTO lanes (name, ledger, up_to) SELECT 'timers', max(ledger), 0 FROM lanes;
+
+-- The timers and deliveries that have not ended. Only a new ledger reads them. They are added in the order of their numbers.
+CREATE TABLE timers (
+    number BIGINT PRIMARY KEY,
+    job_id BIGINT NOT NULL,
+    due_at BIGINT NOT NULL,
+    ledger BIGINT NOT NULL,
+    ledger_index BIGINT NOT NULL,
+    "trigger" TEXT NOT NULL,
+    key TEXT NOT NULL,
+    owner TEXT NOT NULL,
+    -- A JSON object. NULL: it has none.
+    parameters TEXT
+);
+
+-- The key of the timer or delivery that a run belongs to. Other runs are in neither index.
+ALTER TABLE runs ADD COLUMN key TEXT COLLATE "C";
+CREATE INDEX runs_key ON runs (key, job_id, scheduled_at) WHERE key IS NOT NULL;
+CREATE INDEX runs_unsuccessful ON runs (job_id, scheduled_at, key)
+WHERE key IS NOT NULL AND (state <> 'succeeded' OR reason IN ('flow_lost', 'rolled_back'));

@@ -1,0 +1,1 @@
+SELECT min(key) IS NOT NULL FROM runs WHERE key IS NOT NULL

@@ -1,0 +1,2 @@
+-- Deletes at most $4 rows of the jobs $1, and from before the position ($2, $3). It is rare, so it has no index.
+DELETE FROM timers WHERE number = ANY(ARRAY(SELECT number FROM timers WHERE job_id = ANY($1) OR (ledger, ledger_index) < ($2, $3) LIMIT $4))

@@ -1,0 +1,1 @@
+UPDATE meta SET timers_up_to = ?1

@@ -1,0 +1,1 @@
+SELECT key IS NOT NULL FROM runs WHERE id = ?1
