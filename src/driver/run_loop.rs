@@ -26,7 +26,7 @@ use super::backfills::release;
 use super::monitor::{late_runs, notifications, pulse, trouble_alerts, troubles};
 use super::orders::delivery::LinkEvent;
 use super::orders::link::{LinkConfig, WorkerLink};
-use super::recorder::{balance, begin, coverage, history, retention, settings, successes, tasks};
+use super::recorder::{balance, begin, coverage, history, retention, settings, successes, tasks, timers};
 use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
@@ -99,6 +99,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         Box::pin(pulse::run(inner.clone(), shutdown.clone())),
         Box::pin(tasks::run(inner.clone(), Lane::Changes, shutdown.clone())),
         Box::pin(tasks::run(inner.clone(), Lane::Runs, shutdown.clone())),
+        Box::pin(timers::lane::run(inner.clone(), shutdown.clone())),
         Box::pin(history::bring_late_outputs(inner.clone(), shutdown.clone())),
         Box::pin(settings::run(inner.clone(), shutdown.clone())),
         Box::pin(successes::run(inner.clone(), shutdown.clone())),

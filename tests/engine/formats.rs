@@ -233,6 +233,11 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
             let replies = world.ledger.apply(world.ledger.applied() + 1, commands, &mut Vec::new());
             assert_eq!(replies[..3], [Reply::Done, Reply::Done, Reply::Done]);
             assert_eq!(world.ledger.health().failures(JobId(2)), 3);
+            let commands = crate::timer_seed::commands(&world.ledger, JobId(2));
+            assert_eq!(commands.iter().map(Command::level).min(), Some(7));
+            assert_frozen(&encode_entry(&commands), "entry-timers-7");
+            world.ledger.apply(world.ledger.applied() + 1, commands, &mut Vec::new());
+            assert_eq!((world.ledger.timers().len(), world.ledger.timers().released_len()), (3, 1));
         }
         if level == 6 {
             let commands = crate::calendar_seed::commands(&world.ledger);
@@ -306,6 +311,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
         let flow = RunId::at(at - ago, 7);
         let steps = Group::new(at - ago, ledger.new_steps(job, true));
         let past = PastFlow {
+            undone: [JobId(1)].into(),
             worker: Some(chrono_flow_model::WorkerId("w".into())),
             had_work: [JobId(1)].into(),
             steps,

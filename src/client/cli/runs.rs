@@ -29,9 +29,12 @@ pub struct RunList {
     /// Only runs on this worker.
     #[arg(long, value_name = "WORKER")]
     pub worker: Option<String>,
-    /// Only runs with this trigger: schedule, manual, retry, catch_up, after, fan_out, resume, backfill, repeat or mark_done.
+    /// Only runs with this trigger: schedule, manual, retry, catch_up, after, fan_out, resume, backfill, repeat, mark_done, timer or hook.
     #[arg(long, value_name = "TRIGGER", value_parser = trigger)]
     pub trigger: Option<Trigger>,
+    /// Only the timers and deliveries with this key.
+    #[arg(long, value_name = "KEY")]
+    pub key: Option<String>,
     /// Only runs of this backfill.
     #[arg(long, value_name = "BACKFILL")]
     pub backfill: Option<String>,
@@ -70,6 +73,9 @@ pub struct JobHistory {
     /// Only the jobs in this folder and its subfolders.
     #[arg(long, value_name = "FOLDER")]
     pub folder: Option<String>,
+    /// Only the timers and deliveries with this key.
+    #[arg(long, value_name = "KEY")]
+    pub key: Option<String>,
     /// Only work that was due at or after this time: `yesterday`, `2026-12-17`, RFC 3339, or how long ago (15m, 2d).
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,

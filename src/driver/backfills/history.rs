@@ -101,8 +101,7 @@ fn history_unknown(at: UnixMs, cause: &str) -> EngineError {
 }
 
 async fn read(inner: &EngineState, job: JobId, first: UnixMs, last: UnixMs) -> Result<Past, EngineError> {
-    let mut query =
-        OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: PAGE_MAX, ..OccurrenceQuery::default() };
+    let mut query = OccurrenceQuery { since: Some(first), until: Some(last + 1), limit: PAGE_MAX, ..OccurrenceQuery::without_timers(job) };
     let mut reader = Reader::strict(inner);
     let mut past = Past::default();
     loop {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
 use crate::turns::CHANGES_BYTES_MAX;
-use chrono_flow_engine::api::{JobMeasures, Measures};
+use chrono_flow_engine::api::{JobMeasures, Measures, OccurrenceQuery};
 use chrono_flow_engine::gate::lock_infos;
 use chrono_flow_engine::query::search;
 use chrono_flow_engine::query::troubles::Queue;
@@ -94,7 +94,7 @@ impl EngineState {
 
     /// The jobs in trouble. During an upgrade, the ledger does not have them yet, so the history stands in.
     async fn troubles_of_jobs(&self, ledger: &Ledger, jobs_max: usize) -> BTreeMap<JobId, Arc<JobHealth>> {
-        let mut troubles = BTreeMap::from_iter(ledger.health().iter().map(|(job, health)| (job, health.clone())));
+        let mut troubles = BTreeMap::from_iter(ledger.jobs_in_trouble());
         if (ledger.level() < OCCURRENCES || ledger.health().is_recalling())
             && let Ok(Ok((earlier, _))) = tokio::time::timeout(RECALL_WAIT, Reader::strict(self).troubles(JobId(0), jobs_max as u32)).await
         {
@@ -110,7 +110,7 @@ impl EngineState {
         for &job in later.iter().chain(earlier) {
             let Some(doubts) = self.job_health.doubts(job) else { continue };
             let mut reader = Reader { is_from_ledger: !self.volatile.database.works(), ..Reader::lenient(self) };
-            if let Ok(done) = reader.newest_done(job, None).await {
+            if let Ok(done) = reader.newest_done_among(OccurrenceQuery { job: Some(job), ..OccurrenceQuery::default() }).await {
                 self.job_health.recall(job, if reader.is_from_ledger { 0 } else { doubts }, done.as_ref());
             }
         }

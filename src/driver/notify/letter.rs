@@ -14,7 +14,7 @@ use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, Trigger, UnixMs};
 use std::collections::BTreeSet;
 
-use super::work::Work;
+use super::work::{Work, timers_in_words};
 
 /// The kind of a test message.
 pub(super) const TEST: &str = "test";
@@ -76,6 +76,7 @@ impl Letter {
         }
         if self.is_good {
             self.name_given_up(ledger);
+            self.name_undone_timers(ledger);
         }
         match kind {
             TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
@@ -104,6 +105,13 @@ impl Letter {
         }
     }
 
+    /// The recovery of a schedule must not pass for that of its timers.
+    fn name_undone_timers(&mut self, ledger: &Ledger) {
+        for (run, undone) in self.runs.iter().filter_map(|run| Some((run, ledger.undone_timers(run.job_id)?))) {
+            self.text += &format!(" Still not done: {} of {}.", timers_in_words(undone.times.count), run.job_name);
+        }
+    }
+
     /// Whether this run opens no alarm, so that no recovery follows.
     pub(super) fn is_notice(&self, run: &Run) -> bool {
         self.occurrences.iter().any(|work| work.job_name == run.job_name && work.due_at == run.scheduled_at && work.is_notice())
@@ -122,6 +130,9 @@ impl Letter {
 fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
     if work.is_some_and(|work| work.without_run().is_some()) {
         return None;
+    }
+    if let Some(Remark::Timers(root, _)) = work.and_then(|work| work.remark.as_ref()) {
+        return Some(format!(" To run them again: chrono-flow timer repeat {root}"));
     }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
@@ -268,6 +279,9 @@ fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
     match (&work.remark, event, work.cause) {
         (Some(Remark::Backfill { count: 1, .. }), ..) => Some(format!("A backfill of {name} left 1 time undone")),
         (Some(Remark::Backfill { count, .. }), ..) => Some(format!("A backfill of {name} left {count} times undone")),
+        (Some(Remark::Timers(_, timers)), ..) => Some(format!("{name}: {} not done", timers_in_words(timers.count))),
+        (Some(Remark::TimersDone), ..) => Some(format!("{name}: all timers and deliveries done")),
+        (Some(Remark::TimersDismissed(count)), ..) => Some(format!("{name}: {} given up", timers_in_words(*count))),
         (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
         (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Unknown => Some(format!("{name} may not be done")),

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use chrono_flow_engine::query::occurrences::deadlines;
-use chrono_flow_ledger::{Detail, Ledger, Remark};
+use chrono_flow_ledger::{Detail, Ledger, Remark, TimerCount};
 use chrono_flow_model::schedule::{Due, LocalClock};
 use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, UnixMs};
 
@@ -26,6 +26,8 @@ pub struct Work {
     pub not_done: Vec<Times>,
     /// The deadline of `finish_by` that the message is about.
     pub deadline: Option<UnixMs>,
+    /// In a digest: all timers and deliveries of the job that are not done.
+    pub timers: Option<TimerCount>,
     #[serde(skip)]
     pub(super) remark: Option<Remark>,
     /// The day and the parameters, as sentences. Each begins with a blank. For a deadline, the whole text.
@@ -59,6 +61,7 @@ impl Work {
         if detail.verdict.cause == Some(Cause::NoRecord) && run.state == RunState::Succeeded {
             facts.insert_str(0, LOST);
         }
+        facts.extend(detail.key.as_deref().map(|key| format!(" Key: {}.", quoted(key))));
         let parameters = Vec::from_iter(detail.parameters.iter().map(|(name, value)| format!("{name}={}", quoted(value))));
         if !parameters.is_empty() {
             facts += &format!(" Parameters: {}.", parameters.join(", "));
@@ -75,6 +78,7 @@ impl Work {
             description: ledger.job(run.job_id).and_then(|job| job.spec.description).map(String::from),
             not_done,
             deadline: judged.map(|judged| judged.day.deadline),
+            timers: if let Some(Remark::Timers(_, count)) = &detail.remark { Some(count.clone()) } else { None },
             remark: detail.remark.clone(),
             facts: judged.map_or(facts, |judged| deadlines::in_words(ledger, judged, clock)),
             reminder: reminder(detail, clock).unwrap_or_default(),
@@ -86,14 +90,17 @@ impl Work {
         match self.remark.as_ref()? {
             Remark::CutOff => Some("A job before it in another folder was paused or deleted. It gets no runs while that lasts."),
             Remark::Inherited => Some("This began before an upgrade or a restore, and the job has not recovered."),
-            Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } | Remark::Deadline(_) => None,
+            Remark::TimersDone => Some("All its timers and deliveries that were not done have been repeated, or marked as done."),
+            Remark::TimersDismissed(_) => Some("Somebody has given up its timers and deliveries that were not done. They stay undone."),
+            Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } | Remark::Deadline(_) | Remark::Timers(..) => None,
         }
     }
 
     /// Completes the text about the run.
     pub(super) fn text(&self, of_run: String) -> String {
         let of_run = if self.deadline.is_some() { String::new() } else { of_run };
-        self.without_run().map_or(of_run + &self.facts, str::to_owned) + &self.reminder
+        let digest = self.timers.as_ref().map(digest_in_words).unwrap_or_default();
+        self.without_run().map_or(digest + &of_run + &self.facts, str::to_owned) + &self.reminder
     }
 
     pub(super) fn is_notice(&self) -> bool {
@@ -104,6 +111,17 @@ impl Work {
     pub(super) fn paragraph(&self) -> Option<String> {
         Some(format!("\n\n{}", cut(self.description.as_ref()?, DESCRIPTION_CHARS_MAX)))
     }
+}
+
+fn digest_in_words(TimerCount { count, new, keys }: &TimerCount) -> String {
+    let named = Vec::from_iter(keys.iter().map(|key| quoted(key))).join(", ");
+    let more = if *count > keys.len() as u64 { ", and more" } else { "" };
+    let keys = if keys.is_empty() { String::new() } else { format!(" Keys: {named}{more}.") };
+    format!("Not done: {}, {new} of them new.{keys} The last problem: ", timers_in_words(*count))
+}
+
+pub(super) fn timers_in_words(count: u64) -> String {
+    if count == 1 { "1 timer or delivery".to_owned() } else { format!("{count} timers or deliveries") }
 }
 
 fn reminder(detail: &Detail, clock: LocalClock) -> Option<String> {
@@ -127,6 +145,7 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
             format!(" The backfill has ended. Not done: {named}{more}.")
         }
         Some(Remark::Left(_) | Remark::CutOff | Remark::Inherited | Remark::Deadline(_)) | None => String::new(),
+        Some(Remark::Timers(..) | Remark::TimersDone | Remark::TimersDismissed(_)) => String::new(),
     }
 }
 

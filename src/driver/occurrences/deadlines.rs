@@ -91,7 +91,7 @@ async fn propose(inner: &EngineState, jobs: Vec<(JobId, u64, DeadlineUpdate)>) {
 
 impl Reader<'_> {
     async fn recall_day(&mut self, job: JobId, watch: &Watch, day: Day) -> Result<DeadlineUpdate, EngineError> {
-        let query = |since, until| OccurrenceQuery { job: Some(job), since, until, limit: PAGE, ..OccurrenceQuery::default() };
+        let query = |since, until| OccurrenceQuery { since, until, limit: PAGE, ..OccurrenceQuery::without_timers(job) };
         let mut results = Vec::from_iter(self.deciding(query(Some(day.since), Some(day.deadline))).await?);
         if day.deadline <= self.inner.clock.wall() {
             results.extend(self.deciding(query(Some(day.deadline), None)).await?);

@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use uuid::Uuid;
 
-use chrono_flow_engine::api::{EngineError, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
+use chrono_flow_engine::api::{EngineError, KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
 use chrono_flow_engine::query::live_runs;
+use chrono_flow_engine::query::occurrences::live::Sought;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{Family, needs_parts};
 use chrono_flow_model::rights::grant::covers;
-use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, TimerName, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, Scan};
 
 use super::reader::{Found, Reader, flow_of};
@@ -34,6 +35,7 @@ struct Source {
     /// None for all jobs.
     jobs: Option<BTreeSet<JobId>>,
     filter: RunFilter,
+    key: KeyFilter,
 }
 
 impl Source {
@@ -47,7 +49,10 @@ impl Source {
 
     fn has(&self, run: &Run) -> bool {
         let is_stand_in = flow_of(run) == Some(run.id);
-        self.has_job(run.job_id) && !is_stand_in && (self.filter.states.is_empty() || self.filter.states.contains(&run.state))
+        self.has_job(run.job_id)
+            && !is_stand_in
+            && self.key.accepts(run.key.as_deref())
+            && (self.filter.states.is_empty() || self.filter.states.contains(&run.state))
     }
 
     fn has_job(&self, job: JobId) -> bool {
@@ -116,8 +121,21 @@ impl Reader<'_> {
         Ok(OccurrencePage { occurrences, next, is_from_ledger: self.is_from_ledger })
     }
 
+    /// Like `page`, but goes on if only the runs of other work have ended the page.
+    pub async fn full_page(&mut self, mut query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
+        let mut page = self.page(&query).await?;
+        while page.next.is_some() && page.occurrences.len() < query.limit {
+            query.after = page.next;
+            let more = self.page(&query).await?;
+            page = OccurrencePage { occurrences: [page.occurrences, more.occurrences].concat(), ..more };
+        }
+        Ok(page)
+    }
+
     fn matches(&self, query: &OccurrenceQuery, occurrence: &Occurrence) -> bool {
-        shows(query, &self.ledger, occurrence.job_id) && (query.results.is_empty() || query.results.contains(&occurrence.result))
+        shows(query, &self.ledger, occurrence.job_id)
+            && query.key.accepts(occurrence.key.as_deref())
+            && (query.results.is_empty() || query.results.contains(&occurrence.result))
     }
 
     /// The times of one job that were skipped together with times from `until` on. Their row has the last of them.
@@ -149,7 +167,7 @@ impl Reader<'_> {
         // A step has an occurrence for each of its root's.
         let jobs = shown.map(|jobs| BTreeSet::from_iter(jobs.into_iter().flat_map(|job| [job, self.ledger.root_of(job)])));
         let states = states_for(&query.results, jobs.is_some());
-        Source { jobs, filter: RunFilter { job: None, states, since: query.since, until: query.until } }
+        Source { jobs, key: query.key.clone(), filter: RunFilter { job: None, states, since: query.since, until: query.until } }
     }
 
     /// The families whose positions are among the next runs, newest first, and the end of those runs.
@@ -165,15 +183,17 @@ impl Reader<'_> {
         let is_related = |run: &Run| {
             run.flow.is_some() || shows(query, &self.ledger, run.job_id) || self.ledger.children_of(run.job_id).next().is_some()
         };
-        found.runs.retain(|_, run| is_within(RunCursor::of(run)) && is_related(run));
+        found.runs.retain(|_, run| is_within(RunCursor::of(run)) && is_related(run) && source.key.accepts(run.key.as_deref()));
 
         // Only the first and the last instant can have more runs than were read.
         let is_whole =
             |run: &&Run| source.filter.states.is_empty() && [top, end].iter().flatten().all(|edge| edge.scheduled_at != run.scheduled_at);
-        found.times = found.runs.values().filter(is_whole).map(|run| (run.job_id, run.scheduled_at)).collect();
-        found.flows = found.runs.values().filter(|run| source.jobs.is_none() && is_whole(run)).filter_map(flow_of).collect();
+        let without_key = found.runs.values().filter(|run| is_whole(run) && run.key.is_none());
+        found.read.times = without_key.map(|run| (run.job_id, run.scheduled_at)).collect();
+        found.read.timers = found.runs.values().filter(is_whole).filter_map(TimerName::of).collect();
+        found.read.flows = found.runs.values().filter(|run| source.jobs.is_none() && is_whole(run)).filter_map(flow_of).collect();
 
-        let families = self.complete(found, BTreeSet::new()).await?.into_iter();
+        let families = self.complete(found, Sought::default()).await?.into_iter();
         let placed = families.filter_map(|family| Some((source.position(&family)?, family)));
         let mut placed = Vec::from_iter(placed.filter(|(position, _)| is_within(*position)));
         placed.sort_unstable_by_key(|(position, _)| Reverse(*position));
@@ -201,8 +221,10 @@ impl Reader<'_> {
                     return Ok(scan.finish());
                 }
                 let filters = Vec::from_iter(reads.iter().map(|read| filter_of(read.job)));
-                let queries =
-                    Vec::from_iter(reads.iter().zip(&filters).map(|(read, filter)| store.runs(filter, Some(read.after), read.rows as u32)));
+                let queries = Vec::from_iter(reads.iter().zip(&filters).map(|(read, filter)| match &source.key {
+                    KeyFilter::Only(key) => store.runs_with_key(key, filter, Some(read.after), read.rows as u32),
+                    KeyFilter::All | KeyFilter::Without => store.runs(filter, Some(read.after), read.rows as u32),
+                }));
                 let results = try_join_all(queries).await?;
                 reads.into_iter().zip(results).for_each(|(read, runs)| scan.take(read, runs, |_| true));
             }
@@ -214,15 +236,13 @@ impl Reader<'_> {
         Ok((found, live_end.max(stored.end)))
     }
 
-    /// The newest occurrence of a job that is done as a whole and not idle, and was due after `after`.
+    /// The newest occurrence of a job that is done as a whole and not idle, and was due after `after`. Timers don't count.
     pub async fn newest_done(&mut self, job: JobId, after: Option<UnixMs>) -> Result<Option<Occurrence>, EngineError> {
-        let mut query = OccurrenceQuery {
-            job: Some(job),
-            results: vec![OccurrenceResult::Done],
-            since: after.map(|after| after + 1),
-            limit: 1,
-            ..OccurrenceQuery::default()
-        };
+        self.newest_done_among(OccurrenceQuery { since: after.map(|after| after + 1), ..OccurrenceQuery::without_timers(job) }).await
+    }
+
+    pub async fn newest_done_among(&mut self, all: OccurrenceQuery) -> Result<Option<Occurrence>, EngineError> {
+        let mut query = OccurrenceQuery { results: vec![OccurrenceResult::Done], limit: 1, ..all };
         for _ in 0..IDLE_PAGES_MAX {
             let page = self.page(&query).await?;
             let is_last = page.next.is_none() || page.occurrences.is_empty();
@@ -279,9 +299,15 @@ impl Reader<'_> {
         let troubled = |job: &JobId| Some((*job, self.ledger.health().of(*job)?.newest()?.times.last));
         let troubled = BTreeSet::from_iter(jobs.iter().filter_map(troubled));
         let times = troubled.iter().flat_map(|(job, due)| [(*job, *due), (self.ledger.root_of(*job), *due)]).collect();
-        let mut all = Vec::from_iter(self.complete(found, times).await?.into_iter().flat_map(|family| family.occurrences));
-        let is_urgent = |it: &Occurrence| {
-            it.result == OccurrenceResult::Open || troubled.contains(&(it.job_id, it.due_at)) && it.result != OccurrenceResult::Excused
+        let timers = jobs.iter().filter_map(|job| self.ledger.newest_undone_timer(*job)).collect();
+        let sought = Sought { times, timers, ..Sought::default() };
+        let mut all = Vec::from_iter(self.complete(found, sought).await?.into_iter().flat_map(|family| family.occurrences));
+        let is_urgent = |it: &Occurrence| match it.key {
+            // Other timers are nearly always open.
+            Some(_) => it.verdict().leaves_timer_undone() && self.ledger.undone_timers(it.job_id).is_some(),
+            None => {
+                it.result == OccurrenceResult::Open || troubled.contains(&(it.job_id, it.due_at)) && it.result != OccurrenceResult::Excused
+            }
         };
         all.sort_by_key(|it| (is_urgent(it), it.due_at, it.is_repaired));
         let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, it)));

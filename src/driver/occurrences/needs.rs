@@ -205,9 +205,8 @@ async fn between(reader: &mut Reader<'_>, job: JobId, first: UnixMs, last: UnixM
     if reader.is_from_ledger || first > last {
         return Vec::new();
     }
-    let query =
-        OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: READ_MAX, ..OccurrenceQuery::default() };
-    let Ok(Ok(page)) = tokio::time::timeout(HISTORY_WAIT, reader.page(&query)).await else {
+    let query = OccurrenceQuery { since: Some(first), until: Some(last + 1), limit: READ_MAX, ..OccurrenceQuery::without_timers(job) };
+    let Ok(Ok(page)) = tokio::time::timeout(HISTORY_WAIT, reader.full_page(query)).await else {
         reader.is_from_ledger = true;
         return Vec::new();
     };

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::EngineError;
 use chrono_flow_engine::query::live_runs;
-use chrono_flow_engine::query::occurrences::live::{self, Today};
+use chrono_flow_engine::query::occurrences::live::{self, Sought, Today};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
 use chrono_flow_model::schedule::{Due, JobFires};
-use chrono_flow_model::{Date, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Date, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, TimerName, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, StoreError};
 
 /// This many runs are read to find those of several skipped times that have run since.
@@ -30,8 +30,7 @@ pub struct Reader<'a> {
 #[derive(Default)]
 pub struct Found {
     pub runs: BTreeMap<RunId, Run>,
-    pub times: BTreeSet<(JobId, UnixMs)>,
-    pub flows: BTreeSet<RunId>,
+    pub read: Sought,
 }
 
 impl<'a> Reader<'a> {
@@ -60,34 +59,52 @@ impl<'a> Reader<'a> {
     /// The occurrences of these jobs for these due times, with those of their roots and steps.
     pub async fn families_at(&mut self, times: impl IntoIterator<Item = (JobId, UnixMs)>) -> Result<Vec<Family>, EngineError> {
         let with_roots = times.into_iter().flat_map(|(job, due)| [(job, due), (self.ledger.root_of(job), due)]).collect();
-        self.complete(Found::default(), with_roots).await
+        self.complete(Found::default(), Sought { times: with_roots, ..Sought::default() }).await
+    }
+
+    /// The occurrences of these timers and deliveries, with those of their roots and steps.
+    pub async fn families_of(&mut self, timers: impl IntoIterator<Item = TimerName>) -> Result<Vec<Family>, EngineError> {
+        let timers = BTreeSet::from_iter(timers);
+        let mut families = self.complete(Found::default(), Sought { timers: timers.clone(), ..Sought::default() }).await?;
+        families.retain(|family| family.runs.iter().filter_map(TimerName::of).any(|name| timers.contains(&name)));
+        Ok(families)
     }
 
     pub async fn family_with(&mut self, run: RunId) -> Result<Family, EngineError> {
         let row = match self.ledger.run(run) {
-            Some(live) => live,
+            Some(live) => self.ledger.with_parameters(live),
             None => self.inner.store.run(run).await?.ok_or(EngineError::NoSuchRun)?,
         };
-        let families = self.complete(Found { runs: BTreeMap::from([(run, row)]), ..Found::default() }, BTreeSet::new()).await?;
+        let families = self.complete(Found { runs: BTreeMap::from([(run, row)]), ..Found::default() }, Sought::default()).await?;
         families.into_iter().find(|family| family.run(run).is_some()).ok_or(EngineError::NoSuchRun)
     }
 
     /// The flow of a step that has outlived it, as far as the history has it.
     pub async fn flow_of_stray(&mut self, step: &Run) -> Result<Option<Family>, EngineError> {
         let root = self.ledger.root_of(step.job_id);
-        Ok(self.families_at([(root, step.scheduled_at)]).await?.into_iter().find(|family| family.of(root).is_some()))
+        Ok(self
+            .families_at([(root, step.scheduled_at)])
+            .await?
+            .into_iter()
+            .find(|family| family.of(root).is_some_and(|it| it.key.is_none())))
     }
 
     /// Follows the runs that were found to all others of their occurrences.
-    pub async fn complete(&mut self, mut found: Found, mut times: BTreeSet<(JobId, UnixMs)>) -> Result<Vec<Family>, EngineError> {
+    pub async fn complete(&mut self, mut found: Found, mut next: Sought) -> Result<Vec<Family>, EngineError> {
         let store = &self.inner.store;
         loop {
-            // A step leads to its flow, and the root of that to the other flows for its time.
-            let roots = found.runs.values().filter(|run| run.flow.as_ref().is_none_or(|place| place.step == 0));
-            times.extend(roots.map(|run| (run.job_id, run.scheduled_at)).filter(|time| !found.times.contains(time)));
-            let flows = BTreeSet::from_iter(found.runs.values().filter_map(flow_of).filter(|flow| !found.flows.contains(flow)));
-            if times.is_empty() && flows.is_empty() {
+            self.follow(&found, &mut next);
+            let asked = std::mem::take(&mut next);
+            let Sought { times, timers, flows } = &asked;
+            if times.is_empty() && timers.is_empty() && flows.is_empty() {
                 break;
+            }
+            if !timers.is_empty() {
+                let rows = self.stored(store.runs_of_timers(timers)).await?;
+                // A late result has no key in the ledger.
+                let live = rows.iter().filter_map(|row| self.ledger.run(row.id)).collect();
+                self.add_live(&mut found, live);
+                self.add_stored(&mut found, rows);
             }
             if !times.is_empty() {
                 let known =
@@ -100,10 +117,10 @@ impl<'a> Reader<'a> {
                 let rows = self.stored(store.steps_of_flows(&Vec::from_iter(flows.iter().copied()))).await?;
                 self.add_stored(&mut found, rows);
             }
-            found.times.extend(&times);
-            found.flows.extend(&flows);
-            let asked = std::mem::take(&mut times);
-            let live = self.inner.look(self.ledger.clone(), move |ledger| live::runs(ledger, &asked, &flows)).await;
+            found.read.times.extend(times);
+            found.read.timers.extend(timers.iter().cloned());
+            found.read.flows.extend(flows);
+            let live = self.inner.look(self.ledger.clone(), move |ledger| live::runs(ledger, &asked)).await;
             self.add_live(&mut found, live);
         }
 
@@ -112,8 +129,9 @@ impl<'a> Reader<'a> {
             let rows = self.stored(store.runs_of_flow(flow, flow.instant(), None)).await?;
             self.add_stored(&mut found, rows);
         }
-        let mut runs =
-            Vec::from_iter(found.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))));
+        let mut runs = Vec::from_iter(
+            found.read.flows.iter().flat_map(|flow| live::stand_ins(&self.ledger, *flow, |run| found.runs.contains_key(&run))),
+        );
         runs.extend(found.runs.into_values());
         let mut families = history::families(runs, &Today(&self.ledger));
         // The steps of a flow share their date, and the way to the root of a long chain is slow.
@@ -127,6 +145,18 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(families)
+    }
+
+    /// Adds what is still to read. A step leads to its flow, and the root of that to the other flows for its time or its timer.
+    fn follow(&self, found: &Found, next: &mut Sought) {
+        for root in found.runs.values().filter(|run| run.flow.as_ref().is_none_or(|place| place.step == 0)) {
+            next.timers.extend(TimerName::of(root).filter(|name| !found.read.timers.contains(name)));
+            // A retry that has outlived its ledger has no key (PROTOCOL C7).
+            if root.key.is_none() || root.state.is_failure() && root.finished_at < Some(self.ledger.founded_at()) {
+                next.times.extend(Some((root.job_id, root.scheduled_at)).filter(|time| !found.read.times.contains(time)));
+            }
+        }
+        next.flows.extend(found.runs.values().filter_map(flow_of).filter(|flow| !found.read.flows.contains(flow)));
     }
 
     fn date(&self, it: &Occurrence, found_by: Option<RunId>) -> Option<Date> {
@@ -193,11 +223,13 @@ pub fn flow_of(run: &Run) -> Option<RunId> {
 
 /// The ledger's row of a run that was recorded before lacks these fields (PROTOCOL F3).
 fn corrected(stored: Run, live: Run) -> Run {
+    let has_lost_key = live.key.is_none() && stored.key.is_some();
     Run {
+        key: live.key.or(stored.key),
         flow: live.flow.or(stored.flow),
         backfill_id: live.backfill_id.or(stored.backfill_id),
         decided_at: live.decided_at.or(stored.decided_at),
-        parameters: if live.parameters.is_empty() { stored.parameters } else { live.parameters },
+        parameters: if live.parameters.is_empty() || has_lost_key { stored.parameters } else { live.parameters },
         secrets: if live.secrets.is_empty() { stored.secrets } else { live.secrets },
         ..live
     }

@@ -94,7 +94,7 @@ impl Reader<'_> {
             // A flow that is done also ends the trouble of the steps that it did not need.
             let done = self.newest_done(self.ledger.root_of(job), None).await?.map(|it| it.due_at);
             let mut query =
-                OccurrenceQuery { job: Some(job), since: done.map(|due| due + 1), limit: OCCURRENCES_MAX, ..OccurrenceQuery::default() };
+                OccurrenceQuery { since: done.map(|due| due + 1), limit: OCCURRENCES_MAX, ..OccurrenceQuery::without_timers(job) };
             let mut since_done = Vec::new();
             for _ in 0..IDLE_PAGES_MAX {
                 let page = self.page(&query).await?;

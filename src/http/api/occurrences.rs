@@ -13,13 +13,13 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::grid::WithSteps;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
-use chrono_flow_engine::api::{OccurrenceCursor, OccurrenceQuery};
+use chrono_flow_engine::api::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
 use chrono_flow_model::{JobId, Misfit, OccurrenceResult, RepairRequest};
 
 use super::flows::step_named;
 use super::lookup;
 use super::lookup::history::{self, Cursor};
-use super::runs::selection::choices;
+use super::runs::selection::{choices, key};
 
 /// `GET /occurrences`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -63,12 +63,26 @@ pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
     reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, mark, requester).await?)
 }
 
+/// `POST /jobs/{id}/repeat-timers`
+pub async fn repeat_timers(context: Arc<Context>, mut request: Request) -> Answer {
+    let job = request.job_id()?;
+    let asked = json::read(request.object_or_none().await?, &context.present())?;
+    reply::json(StatusCode::ACCEPTED, &context.engine.repeat_timers(job, asked, context.caller.requester(None)).await?)
+}
+
+/// `POST /jobs/{id}/dismiss-timers`
+pub async fn dismiss_timers(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.dismiss_timers(request.job_id()?, context.caller.requester(request.key()?)).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
     let now = context.present();
     let asked = OccurrenceQuery {
         job,
         folder: lookup::folder(context, query).await?,
         within: None,
+        key: key(query)?.map_or(KeyFilter::All, KeyFilter::Only),
         results: choices(query, "result", &OccurrenceResult::ALL, OccurrenceResult::name)?,
         since: query.instant("since", &now)?,
         until: query.instant("until", &now)?,

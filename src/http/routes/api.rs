@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::api::calendars::{self, backfills, skips};
 use crate::api::cluster::{self, backup, clock, health, invitations, metrics};
 use crate::api::jobs::revisions::{self, RevisionView};
-use crate::api::jobs::{self, batch, deadlines, folders, plan, schedules, why};
+use crate::api::jobs::{self, batch, deadlines, folders, plan, schedules, timers, why};
 use crate::api::rights::{access, audit, secrets, tokens};
 use crate::api::runs::fates::{self, FatesView};
 use crate::api::runs::{self, output, search};
-use crate::api::{flows, occurrences, targets};
+use crate::api::{flows, hooks, occurrences, targets};
 use crate::context::Context;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
@@ -23,6 +23,7 @@ use chrono_flow_api::views::cluster::{
 use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
 use chrono_flow_api::views::jobs::folders::{FolderSettings, PolicyInfo};
+use chrono_flow_api::views::jobs::timers::{SetTimer, TimerBatch, TimerQueueView, TimerResults, TimerView};
 use chrono_flow_api::views::jobs::{FolderChanged, JobView, Next, Preview};
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::runs::{CancelRun, Explanation, MarkDone, OutputSearch, RepeatRun, ResumeFlow, StartRun};
@@ -30,41 +31,48 @@ use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
+use chrono_flow_model::hooks::{HookAnswer, HookInfo, HookKey, NewHook};
+use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, FolderInfo, JobFlow,
     JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
 };
 
-use super::openapi;
+use super::openapi::{self, named};
 use super::route::{ADMIN, ANY_ROLE, ANYONE, Content, EDITOR, OPERATOR, OWNER, RUNNER, Route, VIEWER, by, route};
 use Content::{Json, Page};
 
 const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "last_occurrence", "limit", "cursor"];
-const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "steps", "limit", "cursor"];
-const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "limit", "cursor"];
+const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "key", "steps", "limit", "cursor"];
+const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "key", "limit", "cursor"];
 const KEY: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
 
 fn job() -> Value {
-    JobView::schema().clone()
+    named::<JobView<&JobSpec>>()
 }
 fn job_body() -> Value {
-    JobSpec::schema().clone()
+    named::<JobSpec>()
 }
-/// A merge patch: all fields are optional, and null restores the default.
 fn job_patch() -> Value {
-    json!({"type": "object", "description": "The fields of the job to change. null resets a field to its default.", "examples": [{"is_enabled": false}]})
+    let mut body = job_body();
+    body["examples"] = json!([{"is_enabled": false}]);
+    body
+}
+fn payload() -> Value {
+    json!({"type": "object", "description": "The sender's own payload.", "examples": [{"ref": "refs/heads/main"}]})
 }
 /// The name is in the path.
 fn job_body_by_name() -> Value {
     let mut body = job_body();
+    body["title"] = json!("JobSpecByName");
     body["required"] = json!([]);
     body["examples"] = json!([{"schedule": "@daily", "command": "date"}]);
     body
 }
 fn pending() -> Value {
-    json!({"type": "object", "properties": {"pending_revocations": {
+    json!({"title": "PendingRevocations", "type": "object", "properties": {"pending_revocations": {
         "type": "integer", "minimum": 1, "description": "How many runs may still start, because their workers have not confirmed that they won't.",
     }}})
 }
@@ -83,13 +91,14 @@ pub const ROUTES: &[Route] = &[
         .fails(&[404, 409]),
     route("POST", "/jobs/batch", EDITOR, "Creates several jobs, with ids in their order. Each has its own result.", by!(batch::create))
         .heeds(KEY)
-        .reads(form::schema_of::<NewJobs>)
-        .answers(&[(200, Json(form::schema_of::<BatchResults>))]),
+        .reads(named::<NewJobs>)
+        .answers(&[(200, Json(named::<BatchResults>))]),
     route("GET", "/jobs/by-name/{name}", ANY_ROLE, "Returns the job with this name.", by!(jobs::read_by_name))
         .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/by-name/{name}", EDITOR, "Creates the job with this name, or replaces it.", by!(jobs::put_by_name))
+        .takes(&["force"])
         .heeds(&["If-Match", "If-None-Match", "Idempotency-Key"])
         .reads(job_body_by_name)
         .answers(&[(200, Json(job)), (201, Json(job))])
@@ -99,11 +108,13 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/{id}", EDITOR, "Replaces a job. Fields that are left out take their defaults.", by!(jobs::replace))
+        .takes(&["force"])
         .heeds(GUARDED)
         .reads(job_body)
         .answers(&[(200, Json(job))])
         .fails(&[404, 409, 412]),
     route("PATCH", "/jobs/{id}", OPERATOR, "Changes a job by a merge patch (RFC 7396).", by!(jobs::patch))
+        .takes(&["force"])
         .heeds(GUARDED)
         .reads(job_patch)
         .answers(&[(200, Json(job))])
@@ -113,10 +124,35 @@ pub const ROUTES: &[Route] = &[
         .heeds(GUARDED)
         .answers(&[(204, Content::None), (202, Json(pending))])
         .fails(&[404, 409, 412]),
+    route("PUT", "/jobs/{id}/timers/{key}", RUNNER, "Sets a timer: one later run. Replaces the timer with this key.", by!(timers::set))
+        .reads(named::<SetTimer>)
+        .answers(&[(200, Json(named::<TimerView>)), (201, Json(named::<TimerView>))])
+        .fails(&[404, 409]),
+    route("GET", "/jobs/{id}/timers/{key}", ANY_ROLE, "Returns a timer that has not ended.", by!(timers::read))
+        .answers(&[(200, Json(named::<TimerView>))])
+        .fails(&[404]),
+    route("DELETE", "/jobs/{id}/timers/{key}", RUNNER, "Deletes a timer, unless it is too late to prevent its run.", by!(timers::delete))
+        .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
+    route("GET", "/jobs/{id}/timers", ANY_ROLE, "Lists the timers and deliveries of a job, the earliest first.", by!(timers::list))
+        .takes(&["limit", "cursor"])
+        .answers(&[(200, Page(named::<TimerView>))])
+        .fails(&[404]),
+    route("POST", "/jobs/{id}/timers", RUNNER, "Sets and deletes several timers. Each has its own result.", by!(timers::batch))
+        .reads(named::<TimerBatch>)
+        .answers(&[(200, Json(named::<TimerResults>))])
+        .fails(&[404, 409]),
+    route("GET", "/timers", ANY_ROLE, "Counts the timers and deliveries of each job, and says why due ones wait.", by!(timers::queues))
+        .takes(&["job", "limit", "cursor"])
+        .answers(&[(200, Page(named::<TimerQueueView>))]),
+    route("POST", "/jobs/{id}/preview", EDITOR, "Checks a new version of a job against its timers. Changes nothing.", by!(timers::preview))
+        .reads(job_body)
+        .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
     route("POST", "/jobs/{id}/run", RUNNER, "Starts a run now. Works for a paused job too.", by!(runs::run_now))
         .heeds(KEY)
-        .reads(form::schema_of::<StartRun>)
-        .answers(&[(202, Json(form::schema_of::<Run>))])
+        .reads(named::<StartRun>)
+        .answers(&[(202, Json(named::<Run>))])
         .fails(&[404, 409]),
     route(
         "GET",
@@ -126,11 +162,11 @@ pub const ROUTES: &[Route] = &[
         by!(runs::list_of_job),
     )
     .takes(RUN_FILTERS)
-    .answers(&[(200, Page(form::schema_of::<Run>))])
+    .answers(&[(200, Page(named::<Run>))])
     .fails(&[404]),
     route("GET", "/jobs/{id}/next", ANY_ROLE, "Lists the next runs of a job.", by!(schedules::next_of_job))
         .takes(&["count"])
-        .answers(&[(200, Json(form::schema_of::<Next>))])
+        .answers(&[(200, Json(named::<Next>))])
         .fails(&[404]),
     route(
         "GET",
@@ -140,21 +176,21 @@ pub const ROUTES: &[Route] = &[
         by!(revisions::list),
     )
     .takes(&["limit"])
-    .answers(&[(200, Page(form::schema_of::<RevisionView>))])
+    .answers(&[(200, Page(named::<RevisionView>))])
     .fails(&[404]),
     route("GET", "/jobs/{id}/explain", ANY_ROLE, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
         .takes(&["at"])
-        .answers(&[(200, Json(form::schema_of::<Explanation>))])
+        .answers(&[(200, Json(named::<Explanation>))])
         .fails(&[404]),
     route("GET", "/jobs/{id}/flow", ANY_ROLE, "Returns the jobs that `after` connects with a job.", by!(flows::of_job))
-        .answers(&[(200, Json(form::schema_of::<JobFlow>))])
+        .answers(&[(200, Json(named::<JobFlow>))])
         .fails(&[404]),
     route("GET", "/next", ANY_ROLE, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
         .takes(&["folder", "count"])
-        .answers(&[(200, Page(form::schema_of::<Coming>))]),
+        .answers(&[(200, Page(named::<Coming>))]),
     route("GET", "/fates", ANY_ROLE, "Counts scheduled runs and their results per interval.", by!(fates::read))
         .takes(&["from", "to", "step_s", "folder", "job"])
-        .answers(&[(200, Json(form::schema_of::<FatesView>))])
+        .answers(&[(200, Json(named::<FatesView>))])
         .fails(&[503]),
     route(
         "GET",
@@ -163,11 +199,11 @@ pub const ROUTES: &[Route] = &[
         "Forecasts how many commands run at once in the next 24 hours, compared with the slots of the workers.",
         by!(plan::read),
     )
-    .answers(&[(200, Json(form::schema_of::<Plan>))]),
+    .answers(&[(200, Json(named::<Plan>))]),
     route("GET", "/folders", VIEWER, "Lists folders, with the number of jobs in each.", by!(folders::list))
         .takes(&["folder", "pause_origin", "policy"])
-        .answers(&[(200, Page(form::schema_of::<FolderListed>))]),
-    route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(form::schema_of::<FolderInfo>))]),
+        .answers(&[(200, Page(named::<FolderListed>))]),
+    route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(named::<FolderInfo>))]),
     route(
         "PUT",
         "/folders/{path}",
@@ -177,13 +213,13 @@ pub const ROUTES: &[Route] = &[
     )
     .takes(&["from_file"])
     .heeds(KEY)
-    .reads(form::schema_of::<FolderSettings>)
-    .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
+    .reads(named::<FolderSettings>)
+    .answers(&[(200, Json(named::<FolderChanged>))])
     .fails(&[409]),
     route("PATCH", "/folders/{path}", OPERATOR, "Changes the settings of a folder by a merge patch (RFC 7396).", by!(folders::patch))
         .heeds(KEY)
-        .reads(form::schema_of::<FolderSettings>)
-        .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
+        .reads(named::<FolderSettings>)
+        .answers(&[(200, Json(named::<FolderChanged>))])
         .fails(&[409]),
     route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs and its policy stay.", by!(folders::clear))
         .heeds(KEY)
@@ -191,15 +227,15 @@ pub const ROUTES: &[Route] = &[
         .fails(&[409]),
     route("GET", "/policies", VIEWER, "Lists policies with their use. With `folder`, those that apply to it.", by!(folders::policies))
         .takes(&["folder"])
-        .answers(&[(200, Page(form::schema_of::<PolicyInfo>))]),
+        .answers(&[(200, Page(named::<PolicyInfo>))]),
     route("GET", "/runs", ANY_ROLE, "Lists the runs of all jobs, newest first.", by!(runs::list))
         .takes(RUN_FILTERS)
-        .answers(&[(200, Page(form::schema_of::<Run>))]),
+        .answers(&[(200, Page(named::<Run>))]),
     route("GET", "/runs/search", ANY_ROLE, "Searches the output of runs for a text, newest first.", by!(search::read))
-        .takes(&["text", "job", "state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "limit", "cursor"])
-        .answers(&[(200, Json(form::schema_of::<OutputSearch>))])
+        .takes(&["text", "job", "state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "key", "limit", "cursor"])
+        .answers(&[(200, Json(named::<OutputSearch>))])
         .fails(&[404]),
-    route("GET", "/runs/{run}", ANY_ROLE, "Returns a run.", by!(runs::read)).answers(&[(200, Json(form::schema_of::<Run>))]).fails(&[404]),
+    route("GET", "/runs/{run}", ANY_ROLE, "Returns a run.", by!(runs::read)).answers(&[(200, Json(named::<Run>))]).fails(&[404]),
     route(
         "POST",
         "/runs/{run}/cancel",
@@ -207,8 +243,8 @@ pub const ROUTES: &[Route] = &[
         "Cancels a run. If its command is running, it is stopped. A run that has ended doesn't change.",
         by!(runs::cancel),
     )
-    .reads(form::schema_of::<CancelRun>)
-    .answers(&[(202, Json(form::schema_of::<Run>))])
+    .reads(named::<CancelRun>)
+    .answers(&[(202, Json(named::<Run>))])
     .fails(&[404]),
     route(
         "GET",
@@ -222,117 +258,146 @@ pub const ROUTES: &[Route] = &[
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
     route("GET", "/runs/{run}/flow", ANY_ROLE, "Returns the whole flow or fan-out that a run belongs to.", by!(flows::of_run))
-        .answers(&[(200, Json(form::schema_of::<Flow>))])
+        .answers(&[(200, Json(named::<Flow>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/resume", OPERATOR, "Repeats the steps and parts of a flow that did not succeed.", by!(flows::resume))
         .heeds(KEY)
-        .reads(form::schema_of::<ResumeFlow>)
-        .answers(&[(202, Json(form::schema_of::<Flow>))])
+        .reads(named::<ResumeFlow>)
+        .answers(&[(202, Json(named::<Flow>))])
         .fails(&[404, 409]),
     route("GET", "/occurrences", ANY_ROLE, "Lists the occurrences of all jobs, newest first.", by!(occurrences::list))
         .takes(OCCURRENCE_FILTERS)
-        .answers(&[(200, Page(form::schema_of::<Occurrence>))]),
+        .answers(&[(200, Page(named::<Occurrence>))]),
     route("GET", "/jobs/{id}/occurrences", ANY_ROLE, "Lists the occurrences of a job, newest first.", by!(occurrences::list_of_job))
         .takes(OCCURRENCE_FILTERS)
-        .answers(&[(200, Page(form::schema_of::<Occurrence>))])
+        .answers(&[(200, Page(named::<Occurrence>))])
         .fails(&[404]),
     route("GET", "/runs/{run}/occurrence", ANY_ROLE, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
-        .answers(&[(200, Json(form::schema_of::<Occurrence>))])
+        .answers(&[(200, Json(named::<Occurrence>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))
         .heeds(KEY)
-        .reads(form::schema_of::<RepeatRun>)
-        .answers(&[(202, Json(form::schema_of::<Repaired>))])
+        .reads(named::<RepeatRun>)
+        .answers(&[(202, Json(named::<Repaired>))])
         .fails(&[404, 409]),
     route("POST", "/runs/{run}/mark-done", OPERATOR, "Records work as done by hand, and starts later steps.", by!(occurrences::mark_done))
         .heeds(KEY)
-        .reads(form::schema_of::<MarkDone>)
-        .answers(&[(202, Json(form::schema_of::<Repaired>))])
+        .reads(named::<MarkDone>)
+        .answers(&[(202, Json(named::<Repaired>))])
+        .fails(&[404, 409]),
+    route("POST", "/jobs/{id}/repeat-timers", OPERATOR, "Repeats the timers that are not done.", by!(occurrences::repeat_timers))
+        .reads(named::<RepeatTimers>)
+        .answers(&[(202, Json(named::<RepeatedTimers>))])
+        .fails(&[404, 409]),
+    route("POST", "/jobs/{id}/dismiss-timers", OPERATOR, "Gives up the timers that are not done.", by!(occurrences::dismiss_timers))
+        .heeds(KEY)
+        .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/deadlines", ANY_ROLE, "Lists the deadlines of jobs: overdue ones first, then by time.", by!(deadlines::list))
         .takes(&["folder", "limit"])
-        .answers(&[(200, Page(form::schema_of::<Deadline>))]),
+        .answers(&[(200, Page(named::<Deadline>))]),
     route("GET", "/jobs/{id}/deadline", ANY_ROLE, "Returns the deadline of a job with `notify.finish_by`.", by!(deadlines::read))
-        .answers(&[(200, Json(form::schema_of::<Deadline>))])
+        .answers(&[(200, Json(named::<Deadline>))])
         .fails(&[404]),
     route("GET", "/locks", VIEWER, "Lists locks with their holders and queues.", by!(flows::locks))
-        .answers(&[(200, Page(form::schema_of::<LockInfo>))]),
+        .answers(&[(200, Page(named::<LockInfo>))]),
     route("GET", "/locks/{name}", VIEWER, "Returns a lock.", by!(flows::read_lock))
-        .answers(&[(200, Json(form::schema_of::<LockInfo>))])
+        .answers(&[(200, Json(named::<LockInfo>))])
         .fails(&[404]),
     route("PUT", "/locks/{name}", EDITOR, "Creates or replaces a lock.", by!(flows::replace_lock))
-        .reads(form::schema_of::<Lock>)
-        .answers(&[(200, Json(form::schema_of::<LockInfo>)), (201, Json(form::schema_of::<LockInfo>))])
+        .reads(named::<Lock>)
+        .answers(&[(200, Json(named::<LockInfo>)), (201, Json(named::<LockInfo>))])
         .fails(&[404, 409]),
     route("DELETE", "/locks/{name}", EDITOR, "Deletes a lock that no job names.", by!(flows::delete_lock))
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
+    route("GET", "/hooks", VIEWER, "Lists hooks with the counts of their calls.", by!(hooks::list))
+        .answers(&[(200, Page(named::<HookInfo>))]),
+    route("GET", "/hooks/{name}", VIEWER, "Returns a hook, without its key.", by!(hooks::read))
+        .answers(&[(200, Json(named::<HookInfo>))])
+        .fails(&[404]),
+    route("PUT", "/hooks/{name}", EDITOR, "Creates or replaces a hook. A new key is shown only once.", by!(hooks::replace))
+        .reads(named::<NewHook>)
+        .answers(&[(200, Json(named::<HookInfo>)), (201, Json(named::<HookInfo>))])
+        .fails(&[404, 409]),
+    route("POST", "/hooks/{name}", ANYONE, "Starts the job of a hook. It needs the key of the hook, and no other token.", by!(hooks::call))
+        .takes(&["key"])
+        .heeds(KEY)
+        .reads(payload)
+        .answers(&[(200, Json(named::<HookAnswer>)), (202, Json(named::<HookAnswer>))])
+        .fails(&[401, 409, 429]),
+    route("DELETE", "/hooks/{name}", EDITOR, "Deletes a hook. Its accepted deliveries still run.", by!(hooks::delete))
+        .answers(&[(204, Content::None)])
+        .fails(&[404]),
+    route("POST", "/hook-keys/{name}", EDITOR, "Replaces the key of a hook.", by!(hooks::replace_key))
+        .reads(named::<HookKey>)
+        .answers(&[(200, Json(named::<HookInfo>))])
+        .fails(&[404, 409]),
     route("GET", "/secrets", EDITOR, "Lists stored secrets with their jobs, and without their values.", by!(secrets::list))
-        .answers(&[(200, Page(form::schema_of::<SecretInfo>))]),
+        .answers(&[(200, Page(named::<SecretInfo>))]),
     route("PUT", "/secrets/{path}", EDITOR, "Stores a secret, or replaces its value.", by!(secrets::replace))
-        .reads(form::schema_of::<SecretValue>)
-        .answers(&[(200, Json(form::schema_of::<Warned<SecretInfo>>)), (201, Json(form::schema_of::<Warned<SecretInfo>>))])
+        .reads(named::<SecretValue>)
+        .answers(&[(200, Json(named::<Warned<SecretInfo>>)), (201, Json(named::<Warned<SecretInfo>>))])
         .fails(&[404, 409]),
     route("DELETE", "/secrets/{path}", EDITOR, "Deletes a stored secret. If it is in use, this needs `force=true`.", by!(secrets::delete))
         .takes(&["force"])
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
-    route("GET", "/calendars", VIEWER, "Lists calendars.", by!(calendars::list)).answers(&[(200, Page(form::schema_of::<CalendarView>))]),
+    route("GET", "/calendars", VIEWER, "Lists calendars.", by!(calendars::list)).answers(&[(200, Page(named::<CalendarView>))]),
     route("GET", "/calendars/{name}", VIEWER, "Returns a calendar with its jobs.", by!(calendars::read))
         .takes(&["at"])
-        .answers(&[(200, Json(form::schema_of::<CalendarView>))])
+        .answers(&[(200, Json(named::<CalendarView>))])
         .fails(&[404]),
     route("PUT", "/calendars/{name}", EDITOR, "Creates or replaces a calendar.", by!(calendars::replace))
         .takes(&["dry_run"])
         .heeds(&["If-Match", "If-None-Match", "Idempotency-Key"])
-        .reads(form::schema_of::<Calendar>)
-        .answers(&[(200, Json(form::schema_of::<CalendarChanged>)), (201, Json(form::schema_of::<CalendarChanged>))])
+        .reads(named::<Calendar>)
+        .answers(&[(200, Json(named::<CalendarChanged>)), (201, Json(named::<CalendarChanged>))])
         .fails(&[404, 409, 412]),
     route("DELETE", "/calendars/{name}", EDITOR, "Deletes a calendar that no job names.", by!(calendars::delete))
         .heeds(GUARDED)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409, 412]),
     route("GET", "/jobs/{id}/skips", ANY_ROLE, "Lists the coming runs that somebody asked to skip.", by!(skips::list))
-        .answers(&[(200, Page(form::schema_of::<SkipOrder>))])
+        .answers(&[(200, Page(named::<SkipOrder>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/skips", OPERATOR, "Skips one coming run.", by!(skips::create))
         .heeds(KEY)
-        .reads(form::schema_of::<SkipRequest>)
-        .answers(&[(201, Json(form::schema_of::<SkipOrder>))])
+        .reads(named::<SkipRequest>)
+        .answers(&[(201, Json(named::<SkipOrder>))])
         .fails(&[404, 409]),
     route("DELETE", "/jobs/{id}/skips/{at}", OPERATOR, "Takes a skip back.", by!(skips::undo))
         .heeds(KEY)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/jobs/{id}/backfills", VIEWER, "Lists the backfills of a job, newest first.", by!(backfills::list_of_job))
-        .answers(&[(200, Page(form::schema_of::<Backfill>))])
+        .answers(&[(200, Page(named::<Backfill>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/backfills", OPERATOR, "Runs a job for past instants. With `dry_run`, lists them.", by!(backfills::start))
         .heeds(KEY)
-        .reads(form::schema_of::<BackfillRequest>)
-        .answers(&[(200, Json(form::schema_of::<BackfillPreview>)), (201, Json(form::schema_of::<Backfill>))])
+        .reads(named::<BackfillRequest>)
+        .answers(&[(200, Json(named::<BackfillPreview>)), (201, Json(named::<Backfill>))])
         .fails(&[404, 409, 412]),
-    route("GET", "/backfills", VIEWER, "Lists backfills, newest first.", by!(backfills::list))
-        .answers(&[(200, Page(form::schema_of::<Backfill>))]),
+    route("GET", "/backfills", VIEWER, "Lists backfills, newest first.", by!(backfills::list)).answers(&[(200, Page(named::<Backfill>))]),
     route("GET", "/backfills/{backfill}", VIEWER, "Returns a backfill with its progress.", by!(backfills::read))
-        .answers(&[(200, Json(form::schema_of::<Backfill>))])
+        .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404]),
     route("POST", "/backfills/{backfill}/pause", OPERATOR, "Pauses a backfill. Its running commands go on.", by!(backfills::pause))
         .heeds(KEY)
-        .answers(&[(200, Json(form::schema_of::<Backfill>))])
+        .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/backfills/{backfill}/resume", OPERATOR, "Resumes a paused backfill.", by!(backfills::resume))
         .heeds(KEY)
-        .answers(&[(200, Json(form::schema_of::<Backfill>))])
+        .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/backfills/{backfill}/cancel", OPERATOR, "Cancels a backfill and its open runs.", by!(backfills::cancel))
         .heeds(KEY)
-        .answers(&[(200, Json(form::schema_of::<Backfill>))])
+        .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/schedules/preview", VIEWER, "Lists the next times of a schedule.", by!(schedules::preview))
-        .reads(form::schema_of::<Preview>)
-        .answers(&[(200, Json(form::schema_of::<Next>))]),
-    route("GET", "/workers", VIEWER, "Lists workers.", by!(cluster::workers)).answers(&[(200, Page(form::schema_of::<WorkerInfo>))]),
+        .reads(named::<Preview>)
+        .answers(&[(200, Json(named::<Next>))]),
+    route("GET", "/workers", VIEWER, "Lists workers.", by!(cluster::workers)).answers(&[(200, Page(named::<WorkerInfo>))]),
     route(
         "DELETE",
         "/workers/{worker}",
@@ -355,8 +420,8 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("POST", "/workers/{worker}/labels", ADMIN, "Changes the labels of a worker, without a restart.", by!(cluster::label_worker))
-        .reads(form::schema_of::<LabelChange>)
-        .answers(&[(200, Json(form::schema_of::<WorkerInfo>))])
+        .reads(named::<LabelChange>)
+        .answers(&[(200, Json(named::<WorkerInfo>))])
         .fails(&[404, 409]),
     route(
         "POST",
@@ -365,8 +430,8 @@ pub const ROUTES: &[Route] = &[
         "Creates an invitation, so that a worker can join without the cluster secret. It is shown only once.",
         by!(invitations::invite),
     )
-    .reads(form::schema_of::<NewInvitation>)
-    .answers(&[(201, Json(form::schema_of::<InvitationView>))])
+    .reads(named::<NewInvitation>)
+    .answers(&[(201, Json(named::<InvitationView>))])
     .fails(&[409]),
     route(
         "DELETE",
@@ -380,39 +445,38 @@ pub const ROUTES: &[Route] = &[
     .fails(&[404, 409]),
     // Not below `/workers/`, where `invitations` can be the name of a worker.
     route("GET", "/invitations", ADMIN, "Lists invitations, and the workers that have joined by them.", by!(invitations::list))
-        .answers(&[(200, Page(form::schema_of::<ListedInvitation>))]),
-    route("GET", "/cluster", VIEWER, "Shows the controllers.", by!(cluster::cluster))
-        .answers(&[(200, Json(form::schema_of::<ClusterInfo>))]),
+        .answers(&[(200, Page(named::<ListedInvitation>))]),
+    route("GET", "/cluster", VIEWER, "Shows the controllers.", by!(cluster::cluster)).answers(&[(200, Json(named::<ClusterInfo>))]),
     route("POST", "/cluster/members", ADMIN, "Adds a controller after it has caught up.", by!(cluster::add_member))
-        .reads(form::schema_of::<NewMember>)
-        .answers(&[(201, Json(form::schema_of::<ClusterInfo>))])
+        .reads(named::<NewMember>)
+        .answers(&[(201, Json(named::<ClusterInfo>))])
         .fails(&[409]),
     route("DELETE", "/cluster/members/{member}", ADMIN, "Removes a controller.", by!(cluster::remove_member))
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("POST", "/cluster/transfer", ADMIN, "Makes another controller the leader.", by!(cluster::transfer))
-        .reads(form::schema_of::<Transfer>)
-        .answers(&[(200, Json(form::schema_of::<ClusterInfo>))])
+        .reads(named::<Transfer>)
+        .answers(&[(200, Json(named::<ClusterInfo>))])
         .fails(&[404, 409]),
     route("POST", "/backup", ADMIN, "Returns a backup of everything, with the cluster secret.", by!(backup::create))
         .takes(&["output"])
         .answers(&[(200, Content::Binary)])
         .fails(&[409]),
     route("POST", "/cluster/resume", ADMIN, "Ends the hold after a restore.", by!(backup::resume))
-        .answers(&[(200, Json(form::schema_of::<Resumed>))])
+        .answers(&[(200, Json(named::<Resumed>))])
         .fails(&[409]),
     route("GET", "/cluster/clock-wait", ADMIN, "Shows the wait after a clock that was ahead, and what may run twice.", by!(clock::read))
-        .answers(&[(200, Json(form::schema_of::<ClockWaitView>))]),
+        .answers(&[(200, Json(named::<ClockWaitView>))]),
     route("POST", "/cluster/forgive-clock", ADMIN, "Lifts the wait after a clock that was ahead.", by!(clock::forgive))
-        .reads(form::schema_of::<ForgiveClock>)
-        .answers(&[(200, Json(form::schema_of::<ClusterInfo>))])
+        .reads(named::<ForgiveClock>)
+        .answers(&[(200, Json(named::<ClusterInfo>))])
         .fails(&[409]),
     route("GET", "/tokens", OWNER, "Lists tokens and browser sessions, newest first.", by!(tokens::list))
         .takes(&["made_by"])
-        .answers(&[(200, Page(form::schema_of::<TokenView>))]),
+        .answers(&[(200, Page(named::<TokenView>))]),
     route("POST", "/tokens", OWNER, "Creates a token. It is shown only once.", by!(tokens::create))
-        .reads(form::schema_of::<NewToken>)
-        .answers(&[(201, Json(form::schema_of::<Warned<TokenView>>))])
+        .reads(named::<NewToken>)
+        .answers(&[(201, Json(named::<Warned<TokenView>>))])
         .fails(&[409]),
     route("DELETE", "/tokens/{token}", OWNER, "Revokes a token, and closes its connections.", by!(tokens::revoke))
         .takes(&["cascade"])
@@ -420,13 +484,13 @@ pub const ROUTES: &[Route] = &[
         .fails(&[404]),
     route("GET", "/targets", EDITOR, "Lists notification targets with their latest errors.", by!(targets::list))
         .takes(&["owner"])
-        .answers(&[(200, Page(form::schema_of::<TargetView>))]),
+        .answers(&[(200, Page(named::<TargetView>))]),
     route("GET", "/targets/{target}", EDITOR, "Returns a notification target.", by!(targets::read))
-        .answers(&[(200, Json(form::schema_of::<TargetView>))])
+        .answers(&[(200, Json(named::<TargetView>))])
         .fails(&[404]),
     route("PUT", "/targets/{target}", OWNER, "Creates or replaces a notification target.", by!(targets::replace))
-        .reads(form::schema_of::<Target>)
-        .answers(&[(200, Json(form::schema_of::<Warned<TargetView>>)), (201, Json(form::schema_of::<Warned<TargetView>>))])
+        .reads(named::<Target>)
+        .answers(&[(200, Json(named::<Warned<TargetView>>)), (201, Json(named::<Warned<TargetView>>))])
         .fails(&[409]),
     route(
         "DELETE",
@@ -442,14 +506,14 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/notifications", EDITOR, "Returns the notification rules for all jobs and for the cluster.", by!(targets::announcements))
-        .answers(&[(200, Json(form::schema_of::<Announcements>))]),
+        .answers(&[(200, Json(named::<Announcements>))]),
     route("PUT", "/notifications", ADMIN, "Sets the notification rules for all jobs and for the cluster.", by!(targets::announce))
-        .reads(form::schema_of::<Announcements>)
-        .answers(&[(200, Json(form::schema_of::<Announcements>))])
+        .reads(named::<Announcements>)
+        .answers(&[(200, Json(named::<Announcements>))])
         .fails(&[409]),
     route("POST", "/notifications/compare", OWNER, "Tells which secrets equal the stored ones. Changes nothing.", by!(targets::compare))
-        .reads(form::schema_of::<CompareSecrets>)
-        .answers(&[(200, Json(form::schema_of::<SameSecrets>))]),
+        .reads(named::<CompareSecrets>)
+        .answers(&[(200, Json(named::<SameSecrets>))]),
     route("DELETE", "/sessions/{person}", ADMIN, "Signs a person out of all browsers.", by!(tokens::sign_out))
         .takes(&["cascade"])
         .answers(&[(204, Content::None)])
@@ -461,22 +525,22 @@ pub const ROUTES: &[Route] = &[
         "Lists access rules, which give roles to people and CI systems of identity providers.",
         by!(access::list),
     )
-    .answers(&[(200, Page(form::schema_of::<AccessRule>))]),
+    .answers(&[(200, Page(named::<AccessRule>))]),
     route("GET", "/access/{rule}", ADMIN, "Returns an access rule.", by!(access::read))
-        .answers(&[(200, Json(form::schema_of::<AccessRule>))])
+        .answers(&[(200, Json(named::<AccessRule>))])
         .fails(&[404]),
     route("PUT", "/access/{rule}", ADMIN, "Creates or replaces an access rule.", by!(access::replace))
-        .reads(form::schema_of::<AccessRule>)
-        .answers(&[(200, Json(form::schema_of::<Warned<AccessRule>>))])
+        .reads(named::<AccessRule>)
+        .answers(&[(200, Json(named::<Warned<AccessRule>>))])
         .fails(&[409]),
     route("DELETE", "/access/{rule}", ADMIN, "Deletes an access rule. People who are signed in stay signed in.", by!(access::delete))
         .answers(&[(204, Content::None)])
         .fails(&[404]),
     route("GET", "/audit", OWNER, "Lists all changes with their authors, newest first.", by!(audit::list))
         .takes(&["limit", "cursor"])
-        .answers(&[(200, Page(form::schema_of::<AuditRecord>))]),
+        .answers(&[(200, Page(named::<AuditRecord>))]),
     route("GET", "/whoami", ANY_ROLE, "Returns your identity and your rights.", by!(tokens::whoami))
-        .answers(&[(200, Json(form::schema_of::<WhoAmI>))]),
+        .answers(&[(200, Json(named::<WhoAmI>))]),
     route("GET", "/metrics", VIEWER, "Returns metrics in the text format of Prometheus.", by!(metrics::read))
         .answers(&[(200, Content::Text)]),
     route("GET", "/healthz", ANYONE, "Returns 200 while the process runs.", by!(health::alive)).answers(&[(200, Json(object))]),

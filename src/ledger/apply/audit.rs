@@ -48,6 +48,9 @@ impl Ledger {
                 Before { job: None, is_repeated: self.has_made(request) }
             }
             Command::Occurrence(OccurrenceCommand::Repair(repair)) => Before { job: None, is_repeated: self.has_made(&repair.request) },
+            Command::Occurrence(OccurrenceCommand::DismissTimers { request, .. }) => {
+                Before { job: None, is_repeated: self.has_made(request) }
+            }
             Command::Calendar(command) => Before { job: None, is_repeated: command.request().is_some_and(|it| self.has_made(&it)) },
             _ => Before::default(),
         }

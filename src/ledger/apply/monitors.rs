@@ -29,7 +29,12 @@ impl Ledger {
     pub fn has_trouble_for(&self, target: &str) -> bool {
         let is_for_cluster = || self.announcements().cluster_to.iter().any(|name| **name == *target);
         !self.notifications.cluster.is_empty() && is_for_cluster()
-            || self.notifications.troubles.keys().any(|job| self.is_in_trouble_for(*job, target))
+            || self.jobs_with_alarms().any(|job| self.is_in_trouble_for(*job, target))
+    }
+
+    fn jobs_with_alarms(&self) -> impl Iterator<Item = &JobId> {
+        let troubles = &self.notifications.troubles;
+        troubles.keys().chain(self.work.digests.keys().filter(|job| !troubles.contains_key(*job)))
     }
 
     /// The targets of a job, if it has a reported problem.
@@ -98,8 +103,7 @@ impl Ledger {
             return Vec::new();
         }
         let is_under = |job: &&JobId| kind != FOLDER.name || self.jobs.get(*job).is_some_and(|job| lies_in(job.head().name, key));
-        let mut incidents: Vec<Incident> =
-            self.notifications.troubles.keys().filter(is_under).flat_map(|job| self.incidents_of(*job)).collect();
+        let mut incidents: Vec<Incident> = self.jobs_with_alarms().filter(is_under).flat_map(|job| self.incidents_of(*job)).collect();
         for target in self.announcements().cluster_to.into_iter().filter(|target| self.is_monitor(target, TargetKind::Pagerduty)) {
             incidents.extend(self.cluster_troubles().map(|trouble| Incident::Cluster(target.clone(), trouble.clone())));
         }
@@ -114,6 +118,9 @@ impl Ledger {
                     // The job may still fail, and its new targets must learn that.
                     if let Some(trouble) = self.notifications.troubles.get_mut(&run.job_id) {
                         trouble.tell_again();
+                    }
+                    if let Some(sent) = self.work.digests.get_mut(&run.job_id).and_then(|digest| Arc::make_mut(digest).sent.as_mut()) {
+                        sent.to.retain(|name| *name != target);
                     }
                     (target, About::Jobs { event: Event::Recovery, folder: None, runs: vec![(run, 0)], count: 1 })
                 }

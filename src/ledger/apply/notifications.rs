@@ -84,9 +84,13 @@ impl Ledger {
     pub fn is_in_trouble(&self, job: JobId, folder: Option<&str>) -> bool {
         let is_told = |trouble: &JobTrouble| !trouble.told.is_empty();
         match folder {
-            None => self.notifications.troubles.get(&job).is_some_and(is_told),
+            None => {
+                self.notifications.troubles.get(&job).is_some_and(is_told)
+                    || self.work.digests.get(&job).is_some_and(|it| it.sent.is_some())
+            }
             Some(folder) => {
                 self.notifications.troubles.values().any(|trouble| is_told(trouble) && trouble.folder.as_deref() == Some(folder))
+                    || self.work.digests.values().flat_map(|it| &it.sent).any(|sent| sent.folder.as_deref() == Some(folder))
             }
         }
     }
@@ -132,6 +136,7 @@ impl Ledger {
         self.notifications.overlaps.remove(&job);
         self.work.health.forget(job);
         self.work.alarms.remove(&job);
+        self.work.digests.remove(&job);
         self.work.deadlines.remove(&job);
         self.work.watches.remove(&job);
     }

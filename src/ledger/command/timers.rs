@@ -17,8 +17,8 @@ pub enum TimerCommand {
     Forget {
         before: UnixMs,
     },
-    /// Its sender has checked the timers of these jobs up to this number against the next `Write`. If there are newer ones, that is refused,
-    /// and the jobs take no timers for a moment, so that the next try succeeds (PROTOCOL M7).
+    /// Its sender has checked the timers of these jobs up to this number against the next `Write`. If there are newer ones, that is
+    /// refused, and the jobs take no timers for a moment, so that the next try succeeds (PROTOCOL M7).
     Checked {
         jobs: Vec<JobId>,
         up_to: u64,

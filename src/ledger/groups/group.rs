@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{JobId, Reason, Revision, RunId, RunState, Stage, StepEdge, UnixMs, Values, WorkerId};
 
 /// The approximate size of a member in memory, without its texts and edges.
@@ -62,6 +63,12 @@ pub struct End {
 }
 
 impl Group {
+    /// The key of its timer or delivery. In the first round, a flow has it only after its root has ended.
+    #[doc(hidden)]
+    pub fn key(&self) -> Option<&str> {
+        self.parameters.as_ref()?.get(KEY_ENTRY).map(String::as_str)
+    }
+
     #[doc(hidden)]
     pub fn new(scheduled_at: UnixMs, members: Vec<Arc<Member>>) -> Group {
         Group { scheduled_at, members, window: None, failures_max: None, parameters: None, stop: None, resumes: 0, ended_at: None }

@@ -27,6 +27,8 @@ pub(crate) struct Round {
     pub overtaken_steps: Vec<JobId>,
     /// The flow came from the history for this round.
     pub is_recalled: bool,
+    /// Orders the repairs of timers. 0 for all other rounds, which begin only when `overlap` lets them.
+    pub turn: u64,
     pub finals: Finals,
     /// Somebody has asked to cancel it. Only set in a flow with final steps.
     pub is_cancelled: bool,
@@ -35,6 +37,7 @@ pub(crate) struct Round {
     pub is_scheduled: bool,
     pub worker: Option<WorkerId>,
     pub had_work: BTreeSet<JobId>,
+    pub undone: BTreeSet<JobId>,
     pub parameters: BTreeMap<u32, Values>,
     pub moved_from: Option<UnixMs>,
     /// The index at which the last round ended that had run. It orders the flows of one due time, without a clock.

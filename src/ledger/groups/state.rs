@@ -127,9 +127,11 @@ impl FlowState {
     }
 
     /// The open and kept flows of a root for one due time. The ids of flows begin with that time.
-    pub fn at(&self, root: JobId, due: UnixMs) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
+    pub fn at(&self, root: JobId, due: UnixMs, key: Option<&str>) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
         let same_time = self.groups.range(GroupId::of_flow(RunId::at(due, 0))..=GroupId::of_flow(RunId::at(due, u128::MAX)));
-        same_time.filter(move |(id, group)| id.step.is_none() && group.job() == root).map(|(id, group)| (id.flow, group))
+        same_time
+            .filter(move |(id, group)| id.step.is_none() && group.job() == root && group.key() == key)
+            .map(|(id, group)| (id.flow, group))
     }
 
     pub fn group_mut(&mut self, id: GroupId) -> Option<&mut Group> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::{Event, Membership, Run, RunId, Times, UnixMs, Values, Verdict};
+use chrono_flow_model::{Event, JobId, Membership, Run, RunId, Times, UnixMs, Values, Verdict};
 
 use super::deadline::Judged;
 
@@ -71,6 +71,7 @@ pub(crate) struct Report {
 pub struct Detail {
     pub verdict: Verdict,
     pub parameters: Values,
+    pub key: Option<String>,
     pub flow: Option<Membership>,
     pub backfill: Option<RunId>,
     /// The same, or the backfill whose work a repair does again.
@@ -95,6 +96,22 @@ pub enum Remark {
     CutOff,
     /// The message is about this deadline of `finish_by`.
     Deadline(Box<Judged>),
+    /// The message is about all timers and deliveries of this root that have left the job's work undone. Its run is an example.
+    Timers(JobId, TimerCount),
+    /// All of them are done now.
+    TimersDone,
+    /// Somebody has given up this many.
+    TimersDismissed(u64),
+}
+
+/// Timers and deliveries that are not done. Webhooks get it as JSON.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TimerCount {
+    pub count: u64,
+    /// Those that have ended since the last message.
+    pub new: u64,
+    /// The keys of the newest ones.
+    pub keys: Vec<String>,
 }
 
 impl Remark {
@@ -109,6 +126,7 @@ impl Detail {
         Detail {
             verdict,
             parameters: Values::new(),
+            key: None,
             flow: None,
             backfill: None,
             found_by: None,
@@ -120,8 +138,8 @@ impl Detail {
 
     /// The run of a message with all its fields.
     pub fn complete(&self, run: Run) -> Run {
-        let Detail { parameters, flow, backfill, moved_from, .. } = self.clone();
-        Run { parameters, flow: flow.map(Box::new), backfill_id: backfill, moved_from, ..run }
+        let Detail { parameters, key, flow, backfill, moved_from, .. } = self.clone();
+        Run { parameters, key, flow: flow.map(Box::new), backfill_id: backfill, moved_from, ..run }
     }
 }
 

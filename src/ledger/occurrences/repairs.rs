@@ -16,26 +16,27 @@ pub(crate) struct Repairs(Arc<Vec<Ended>>);
 struct Ended {
     index: u64,
     occurrence: (JobId, UnixMs),
+    key: Option<Arc<str>>,
     /// None if it never started.
     verdict: Option<Verdict>,
 }
 
 impl Repairs {
-    pub fn note(&mut self, index: u64, occurrence: (JobId, UnixMs), verdict: Option<Verdict>) {
+    pub fn note(&mut self, index: u64, occurrence: (JobId, UnixMs), key: Option<&str>, verdict: Option<Verdict>) {
         let all = Arc::make_mut(&mut self.0);
-        all.push(Ended { index, occurrence, verdict });
+        all.push(Ended { index, occurrence, key: key.map(Arc::from), verdict });
         if all.len() > KEPT_MAX {
             all.remove(0);
         }
     }
 
     /// Whether a repair of this occurrence may have ended after this entry.
-    pub fn may_follow(&self, index: u64, occurrence: (JobId, UnixMs)) -> bool {
+    pub fn may_follow(&self, index: u64, occurrence: (JobId, UnixMs), key: Option<&str>) -> bool {
         let mut later = self.0.iter().filter(|it| it.index > index);
-        later.clone().count() >= KEPT_MAX || later.any(|it| it.occurrence == occurrence)
+        later.clone().count() >= KEPT_MAX || later.any(|it| it.occurrence == occurrence && it.key.as_deref() == key)
     }
 
-    pub fn verdict(&self, occurrence: (JobId, UnixMs)) -> Option<Verdict> {
-        self.0.iter().rev().filter(|it| it.occurrence == occurrence).find_map(|it| it.verdict)
+    pub fn verdict(&self, occurrence: (JobId, UnixMs), key: Option<&str>) -> Option<Verdict> {
+        self.0.iter().rev().filter(|it| it.occurrence == occurrence && it.key.as_deref() == key).find_map(|it| it.verdict)
     }
 }

@@ -28,6 +28,11 @@ impl Times {
         Times { first: at, last: at, count: 1 }
     }
 
+    /// The span and the count of both.
+    pub fn and(self, other: Times) -> Times {
+        Times { first: self.first.min(other.first), last: self.last.max(other.last), count: self.count.saturating_add(other.count) }
+    }
+
     pub fn contains(self, at: UnixMs) -> bool {
         (self.first..=self.last).contains(&at)
     }
@@ -64,6 +69,9 @@ pub struct JobHealth {
     earlier: Option<Times>,
     /// The failures in a row before those in `undone`.
     earlier_failures: u32,
+    /// Only in the answer to a reader. The ledger counts timers apart, because no success of other work makes up for them.
+    #[serde(skip)]
+    timers: u64,
 }
 
 impl JobHealth {
@@ -93,6 +101,20 @@ impl JobHealth {
         // The history may be shorter than the trouble.
         self.earlier_failures = self.earlier_failures.saturating_add(of_ledger.failures().saturating_sub(self.failures()));
         if self.newest().is_some() { self } else { of_ledger.clone() }
+    }
+
+    /// Adds the timers and deliveries that are not done. Each counts as a failure.
+    pub fn with_timers(mut self, timers: Undone) -> JobHealth {
+        self.undone = Vec::from_iter(self.current().copied().chain([timers]));
+        self.undone.sort_by_key(|it| it.times.last);
+        let uncounted = timers.times.count.saturating_sub((timers.verdict.concern() == Concern::Failure).into());
+        let earlier_failures = self.earlier_failures.saturating_add(uncounted.try_into().unwrap_or(u32::MAX));
+        JobHealth { done: None, earlier_failures, timers: timers.times.count, ..self }
+    }
+
+    /// The number of timers and deliveries that are not done.
+    pub fn timers(&self) -> u64 {
+        self.timers
     }
 
     /// The health after these occurrences, the oldest first.
@@ -185,11 +207,7 @@ impl JobHealth {
         let Undone { times, verdict, .. } = self.undone.remove(usize::from(is_only_whole || is_furthest));
         let is_in_row = verdict.concern() == Concern::Failure && Some(times.last) > self.done;
         self.earlier_failures = self.earlier_failures.saturating_add(is_in_row.into());
-        self.earlier = Some(self.earlier.map_or(times, |earlier| Times {
-            first: earlier.first.min(times.first),
-            last: earlier.last.max(times.last),
-            count: earlier.count.saturating_add(times.count),
-        }));
+        self.earlier = Some(self.earlier.map_or(times, |earlier| earlier.and(times)));
     }
 
     /// A success ends the trouble only if no later occurrence is undone. A partial one makes up only for other partial ones.

@@ -2,7 +2,7 @@
 //!
 //! - A **round** is one go at the work, with its retries: the first one, or a repair.
 //! - A **line** is a run without a flow, or one flow with all its rounds. Backfills and whole repeats begin new lines.
-//! - A **family** has all lines of one root for one due time, or for one manual run.
+//! - A **family** has all lines of one root for one due time, or for one manual run, timer or delivery.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -43,7 +43,7 @@ impl Family {
 
     /// Whether it is only a step that has outlived its flow (PROTOCOL C7).
     pub fn is_stray(&self, edges: &impl Edges) -> bool {
-        let is_own = |run: &Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp | Trigger::Backfill | Trigger::Manual);
+        let is_own = |run: &Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp | Trigger::Backfill) || is_unscheduled(run);
         self.runs.iter().all(|run| run.flow.is_none() && edges.has_parents(run.job_id) && !is_own(run))
     }
 
@@ -62,7 +62,7 @@ pub fn needs_parts(run: &Run) -> bool {
 pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let places = places(&runs);
     // A step that has outlived its flow is a family of its own, until a repair runs it again (PROTOCOL C7).
-    let strays = runs.iter().filter(|run| run.flow.is_none() && edges.has_parents(run.job_id));
+    let strays = runs.iter().filter(|run| run.flow.is_none() && run.key.is_none() && edges.has_parents(run.job_id));
     let strays = BTreeSet::from_iter(strays.map(|run| (run.job_id, run.scheduled_at)));
     let repairs = runs.iter().filter(|run| run.flow.is_some() && strays.contains(&(run.job_id, run.scheduled_at)) && counts(run));
     let repaired = BTreeSet::from_iter(repairs.filter(|run| is_repair(run)).map(|run| (run.job_id, run.scheduled_at)));
@@ -136,13 +136,18 @@ fn places(runs: &[Run]) -> Vec<(FamilyId, RunId)> {
         let first = std::iter::successors(root, |run| by_id.get(&run.retry_of?).copied()).take(runs.len()).last();
         let line = flow.or(first.map(|first| first.id)).unwrap_or(run.id);
         let family = match first {
-            Some(first) if first.trigger == Trigger::Manual => FamilyId::Manual(first.id),
+            Some(first) if is_unscheduled(first) => FamilyId::Manual(first.id),
             Some(first) if first.skipped_count.is_none() => FamilyId::Scheduled(first.job_id, first.scheduled_at),
             _ => FamilyId::Apart(line),
         };
         (family, line)
     };
     runs.iter().map(place).collect()
+}
+
+/// Whether a run is surely for no time of the schedule. The run of a timer can lose its key with a ledger (PROTOCOL C7).
+pub fn is_unscheduled(run: &Run) -> bool {
+    run.trigger == Trigger::Manual || run.trigger.is_timer() || run.key.is_some()
 }
 
 fn step_of(run: &Run) -> u32 {
@@ -241,7 +246,7 @@ impl<'a> Line<'a> {
         let Run { job_id: job, scheduled_at: due, .. } = *first;
         let is_manual = matches!(family, FamilyId::Manual(_));
         // A try that has outlived its ledger has no flow on record (PROTOCOL C7).
-        let lacks_flow = first.flow.is_none() && (!is_manual || had_steps);
+        let lacks_flow = first.flow.is_none() && (!is_manual || had_steps || first.key.is_some() && first.reason == Some(Reason::Unknown));
         let is_partial = is_manual && (recorded == 1 && !lacks_flow && edges.had_children(job, due) || edges.has_parents(job));
         let planned = if lacks_flow { edges.steps_at(job, due) } else { Vec::new() };
 
@@ -317,6 +322,7 @@ impl<'a> Line<'a> {
             run_id: self.steps.get(&0).filter(|_| run.flow.as_ref().is_some_and(|place| place.id == run.id)).map_or(run.id, |root| root.id),
             flow_id: run.flow.as_ref().map(|place| place.id),
             step,
+            key: self.runs.iter().find_map(|run| run.key.clone()),
             is_manual: false,
             is_partial: false,
             is_repaired: own().any(|run| is_repair(run)),

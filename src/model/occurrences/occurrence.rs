@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Date, JobId, RunId, UnixMs};
+use crate::{Date, JobId, Run, RunId, UnixMs};
 
 use crate::runs::cause::Cause;
 use crate::runs::verdict::{OccurrenceResult, Verdict};
@@ -35,7 +35,9 @@ pub struct Occurrence {
     pub flow_id: Option<RunId>,
     /// For a root: the later step that has the cause.
     pub step: Option<CauseStep>,
-    /// Whether somebody started it by hand, and not for a time of the schedule.
+    /// The key of its timer or delivery. null: it has none.
+    pub key: Option<String>,
+    /// Whether a person, a timer or a hook started it, and not the schedule.
     pub is_manual: bool,
     /// Whether it was started without other steps of its flow. Its success ends no alarm about the flow.
     pub is_partial: bool,
@@ -100,6 +102,25 @@ pub struct CauseStep {
     pub job_name: Option<String>,
     /// Its run that counts.
     pub run_id: Option<RunId>,
+}
+
+/// Names the occurrence of a timer or a delivery. Many of them can have the same job and due time.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct TimerName {
+    pub job: JobId,
+    pub due: UnixMs,
+    pub key: String,
+}
+
+impl TimerName {
+    pub fn of(run: &Run) -> Option<TimerName> {
+        Some(TimerName { job: run.job_id, due: run.scheduled_at, key: run.key.clone()? })
+    }
+
+    /// Sorts before all names of this job and time, because no key is empty.
+    pub fn before(job: JobId, due: UnixMs) -> TimerName {
+        TimerName { job, due, key: String::new() }
+    }
 }
 
 impl Occurrence {

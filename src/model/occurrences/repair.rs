@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{JobId, RunId, Values};
+use crate::{JobId, RunId, UnixMs, Values};
 
 use super::occurrence::Occurrence;
 
@@ -41,4 +41,41 @@ pub struct Repaired {
     pub defaulted: Vec<String>,
     /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
     pub undone_by: Vec<String>,
+}
+
+/// Selects the timers and deliveries of a job that are not done.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(example = serde_json::json!({"since": null}))]
+pub struct RepeatTimers {
+    /// Only those that were due at or after this time. Default: the oldest one that was not dismissed.
+    #[serde(default)]
+    pub since: Option<UnixMs>,
+    /// Only those that were due before this time.
+    #[serde(default)]
+    pub until: Option<UnixMs>,
+    /// The value of `next` in the previous response.
+    #[serde(default)]
+    pub cursor: Option<String>,
+}
+
+/// The repeats that one request has begun.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RepeatedTimers {
+    /// Their number.
+    pub repeated: u64,
+    /// Those that can't be repeated.
+    pub refused: Vec<RefusedRepeat>,
+    /// The `cursor` for the next request. It stays the same while too many repeats are open. null: no more are left.
+    pub next: Option<String>,
+}
+
+/// A timer or a delivery that can't be repeated.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedRepeat {
+    /// Its key.
+    pub key: String,
+    /// Its run that counts.
+    pub run_id: RunId,
+    /// The cause, as a text for people.
+    pub cause: String,
 }

@@ -232,6 +232,11 @@ impl Verdict {
         self.result != Done && !matches!(self.cause, Some(Cause::NotNeeded | Cause::Idle))
     }
 
+    /// Whether a timer with this verdict needs a repair. No later run does its work, so giving way counts too.
+    pub fn leaves_timer_undone(self) -> bool {
+        matches!(self.concern(), Concern::Failure | Concern::Missed | Concern::GaveWay)
+    }
+
     /// Whether a step with this verdict only shares the trouble of its parent, if that has one.
     pub fn follows_parent(self) -> bool {
         self.cause == Some(Cause::Upstream) || self.result == Unknown

@@ -30,6 +30,8 @@ const OTHER_ACTIONS: &[Action] = &[
     ("cancel_flow", "cancel flow"),
     ("resume_flow", "resume flow"),
     ("repeat_run", "repeat job"),
+    ("repeat_timers", "repeat job"),
+    ("dismiss_timers", "dismiss job"),
     ("mark_done", "mark as done"),
     ("start_backfill", "start a backfill of job"),
     ("pause_backfill", "pause a backfill of job"),

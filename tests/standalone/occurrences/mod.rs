@@ -1,7 +1,7 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
 //! `site` is their server. The topics are `alarms`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`,
-//! `parameters`, `repairs`, `restarts`, `steering` and `unknown`. `promises` has a random history.
+//! `parameters`, `repairs`, `restarts`, `steering`, `timers` and `unknown`. `promises` has a random history.
 
 mod alarms;
 mod days;
@@ -18,4 +18,5 @@ mod repairs;
 mod restarts;
 mod site;
 mod steering;
+mod timers;
 mod unknown;

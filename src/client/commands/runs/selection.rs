@@ -35,6 +35,7 @@ impl<'a> Selection<'a> {
             ("folder", command.folder.clone()),
             ("job_name", command.job_name.clone()),
             ("backfill", command.backfill.as_ref().map(|typed| backfills::look_up(api, typed)).transpose()?.map(|id| id.to_string())),
+            ("key", command.key.clone()),
             ("worker", command.worker.clone()),
             ("trigger", command.trigger.map(|trigger| trigger.name().to_owned())),
         ];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{Gap, Ledger, Skip};
-use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::history::{Family, is_unscheduled};
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::{Job, Membership, Move, Occurrence, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
@@ -13,7 +13,7 @@ use crate::timers;
 /// The fires of a job in (`after`, `to`] that none of these runs stands for.
 pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[Run]) -> Vec<Gap> {
     // The parts of a fan-out can end long before it.
-    let runs = runs.iter().filter(|run| run.trigger != Trigger::Manual && !run.is_part());
+    let runs = runs.iter().filter(|run| !is_unscheduled(run) && !run.is_part());
     let mut spans = Vec::from_iter(runs.clone().map(|run| (run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at)));
     // An earlier calendar may have left a fire at its instant, or moved it elsewhere.
     spans.extend(runs.filter_map(|run| run.moved_from).map(|from| (from, from)));

@@ -1,10 +1,11 @@
 //! The runs of occurrences that only the ledger has. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{End, Ledger, Member};
 use chrono_flow_model::occurrences::history::Edges;
-use chrono_flow_model::{JobId, JobStep, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{JobId, JobStep, Run, RunId, RunState, TimerName, Trigger, UnixMs};
+use chrono_flow_store::TIMERS_AT_TIME_MAX;
 
 /// The edges of a ledger.
 pub struct Today<'a>(pub &'a Ledger);
@@ -24,16 +25,31 @@ impl Edges for Today<'_> {
     }
 }
 
-/// The open, waiting and unrecorded runs of these jobs and times, and of these flows. Open parts are left out.
-pub fn runs(ledger: &Ledger, times: &BTreeSet<(JobId, UnixMs)>, flows: &BTreeSet<RunId>) -> Vec<Run> {
-    let is_wanted = |id: RunId, job: JobId, due: UnixMs| {
-        times.contains(&(job, due)) || ledger.membership(id).is_some_and(|place| flows.contains(&place.id))
+/// The ways to the runs of some occurrences.
+#[derive(Default)]
+pub struct Sought {
+    /// These give only some of the timers for each time.
+    pub times: BTreeSet<(JobId, UnixMs)>,
+    pub timers: BTreeSet<TimerName>,
+    pub flows: BTreeSet<RunId>,
+}
+
+/// The open, waiting and unrecorded runs among these. Open parts are left out.
+pub fn runs(ledger: &Ledger, Sought { times, timers, flows }: &Sought) -> Vec<Run> {
+    let names = BTreeSet::from_iter(timers.iter().map(|it| (it.job, it.due, it.key.as_str())));
+    let of_timers = BTreeSet::from_iter(timers.iter().map(|it| (it.job, it.due)));
+    let mut others: BTreeMap<(JobId, UnixMs), usize> = BTreeMap::new();
+    let mut is_wanted = |id: RunId, job: JobId, due: UnixMs| {
+        let mut has_room = || *others.entry((job, due)).and_modify(|count| *count += 1).or_insert(1) <= TIMERS_AT_TIME_MAX;
+        ledger.membership(id).is_some_and(|place| flows.contains(&place.id))
+            || of_timers.contains(&(job, due)) && ledger.key_of(id).is_some_and(|key| names.contains(&(job, due, key)))
+            || times.contains(&(job, due)) && (ledger.key_of(id).is_none() || has_room())
     };
     let open = ledger.open_runs().filter(|run| is_wanted(run.id, run.job, run.scheduled_at) && !ledger.is_part(run.id));
-    let waiting = ledger.waiting().filter(|fire| times.contains(&(fire.job, fire.scheduled_at)));
-    let ended = ledger.unrecorded().filter(|(_, run)| is_wanted(run.id, run.job_id, run.scheduled_at));
-    let open = open.map(|run| run.to_run(ledger)).chain(waiting.map(|fire| fire.to_run(ledger)));
-    open.chain(ended.map(|(_, run)| Run::clone(run))).collect()
+    let mut runs = Vec::from_iter(open.map(|run| run.to_run(ledger)));
+    runs.extend(ledger.waiting().filter(|fire| times.contains(&(fire.job, fire.scheduled_at))).map(|fire| fire.to_run(ledger)));
+    runs.extend(ledger.unrecorded().filter(|(_, run)| is_wanted(run.id, run.job_id, run.scheduled_at)).map(|(_, run)| Run::clone(run)));
+    runs
 }
 
 /// Stand-ins for the steps of a flow whose turn has not come, or whose row can't be read. The first kind has the id of the flow.
@@ -47,6 +63,7 @@ pub fn stand_ins(ledger: &Ledger, id: RunId, has_row: impl Fn(RunId) -> bool) ->
         };
         let pending = Run {
             job_name: member.name.to_string(),
+            key: ledger.key_of(id).map(str::to_owned),
             flow: flow.place_of(id, step).map(Box::new),
             ..Run::blank(id, member.job, trigger, flow.scheduled_at, RunState::Queued)
         };

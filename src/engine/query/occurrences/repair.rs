@@ -9,6 +9,7 @@ use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAct
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
+use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{
     JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, Verdict,
     WorkerId,
@@ -177,13 +178,14 @@ impl Planner<'_> {
         let Occurrence { job_id, due_at, is_manual, .. } = *self.root;
         let is_from_hearsay = |run: &Run| run.flow.is_none() && (run.trigger != Trigger::Manual || run.decided_at.is_none());
         is_manual
+            && self.root.key.is_none()
             && due_at < self.ledger.founded_at()
             && Today(self.ledger).had_children(job_id, due_at)
             && self.family.runs.iter().all(is_from_hearsay)
     }
 
     fn starting_target(&self) -> Option<String> {
-        let name = self.ledger.packed_job(self.root.job_id).filter(|_| self.root.is_manual)?.head().name;
+        let name = self.ledger.packed_job(self.root.job_id).filter(|_| self.root.is_manual && self.root.key.is_none())?.head().name;
         self.ledger.targets().find(|(_, target)| target.job.as_deref() == Some(name)).map(|(target, _)| target.to_owned())
     }
 
@@ -281,7 +283,8 @@ impl Planner<'_> {
     /// A flow for an occurrence that has none, or that runs anew as a whole.
     fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
-        let had_steps = !self.root.is_manual || self.family.runs.iter().any(has_steps) || self.may_have_lost_steps();
+        let had_steps =
+            !self.root.is_manual || self.root.key.is_some() || self.family.runs.iter().any(has_steps) || self.may_have_lost_steps();
         let mut steps = self.ledger.new_steps(root.job_id, had_steps);
         let is_whole = action.jobs().contains(&root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
         if !is_whole {
@@ -317,7 +320,8 @@ impl Planner<'_> {
     fn group(&self, members: Vec<Arc<Member>>, with_parameters: &Run) -> Group {
         let mut parameters = with_parameters.parameters.clone();
         // The history does not tell given values from defaults. Those of a root were never meant for later steps.
-        if members.iter().any(|member| !member.after.is_empty()) {
+        // An unknown timer has only the given ones.
+        if members.iter().any(|member| !member.after.is_empty()) && with_parameters.reason != Some(Reason::Unknown) {
             let declared = self.declared(with_parameters.job_id);
             let is_handed_on = |name: &String, value: &String| {
                 members.iter().skip(1).any(|it| self.counted(it.job).is_some_and(|run| run.parameters.get(name) == Some(value)))
@@ -325,6 +329,7 @@ impl Planner<'_> {
             parameters
                 .retain(|name, value| declared.get(name) != Some(&Some(value.clone())) || self.root.is_manual && is_handed_on(name, value));
         }
+        parameters.extend(self.root.key.clone().map(|key| (KEY_ENTRY.to_owned(), key)));
         Group { parameters: (!parameters.is_empty()).then(|| Arc::new(parameters)), ..Group::new(self.root.due_at, members) }
     }
 
@@ -350,6 +355,7 @@ impl Planner<'_> {
             found_by: self.family.found_by(),
             is_manual,
             worker: self.worker(),
+            undone: self.family.occurrences.iter().filter(|it| it.verdict().leaves_timer_undone()).map(|it| it.job_id).collect(),
             had_work: self.family.runs.iter().filter(|run| Verdict::of_run(run) == Verdict::DONE).map(|run| run.job_id).collect(),
         };
         // The values of the steps that don't run again went with the flow.

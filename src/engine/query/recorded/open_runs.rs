@@ -10,9 +10,13 @@ use chrono_flow_store::seal::Opened;
 /// About as many as fit into one entry.
 pub const LISTED_MAX: usize = 10_000;
 
-/// The open and waiting runs that are due up to `at`, oldest first.
+/// The open and waiting runs that are due up to `at`, oldest first. Timers have rows of their own (PROTOCOL F9).
 pub fn list(ledger: &Ledger, at: UnixMs) -> Vec<RunAtBackup> {
-    let runs = ledger.open_runs().map(|run| run.to_run(ledger)).chain(ledger.waiting().map(|fire| fire.to_run(ledger)));
+    let runs = ledger
+        .open_runs()
+        .filter(|run| ledger.key_of(run.id).is_none())
+        .map(|run| run.to_run(ledger))
+        .chain(ledger.waiting().map(|fire| fire.to_run(ledger)));
     let brief = |run: Run| (run.scheduled_at, run.id, run.job_id, run.job_name, run.job_revision, run.trigger, run.attempt, run.retry_of);
     let mut listed: Vec<RunAtBackup> = runs.filter(|run| run.scheduled_at <= at || run.trigger == Trigger::Manual).map(brief).collect();
     listed.sort_by_key(|(at, ..)| *at);

@@ -25,7 +25,15 @@ pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zo
         filter.since = filter.since.max(Some(known.from));
         filter.until = Some(filter.until.map_or(known.until, |until| until.min(known.until)));
     }
-    Ok(RunSelection { filter, folder: lookup::folder(context, query).await?, job_name, worker, trigger, backfill })
+    Ok(RunSelection { filter, folder: lookup::folder(context, query).await?, job_name, worker, trigger, backfill, key: key(query)? })
+}
+
+/// The key of a timer or a delivery.
+pub fn key(query: &Query) -> Result<Option<String>, Problem> {
+    match query.one("key")? {
+        Some("") => Err(not_allowed("key", "", "the key of a timer or a delivery")),
+        key => Ok(key.map(str::to_owned)),
+    }
 }
 
 fn states(query: &Query) -> Result<Vec<RunState>, Problem> {

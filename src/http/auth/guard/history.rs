@@ -66,7 +66,7 @@ impl StoreGuard {
         let mut scan = Scan::new(&selection.filter, after, limit, lists);
         let mut is_wanted = self.guard.wants(selection);
         while !scan.may_stop() || scan.rows_read() < SCAN_ROWS_MAX && began.elapsed() < SCAN_TIME_MAX {
-            let reads: Vec<_> = scan.reads().into_iter().map(|read| self.read(&selection.filter, read)).collect();
+            let reads: Vec<_> = scan.reads().into_iter().map(|read| self.read(selection, read)).collect();
             if reads.is_empty() {
                 break;
             }
@@ -174,9 +174,13 @@ impl StoreGuard {
         Ok(if own.has_more { vec![None] } else { own.jobs.iter().map(|job| Some(job.id)).collect() })
     }
 
-    async fn read(&self, filter: &RunFilter, read: Read) -> Result<(Read, Vec<Run>)> {
-        let (filter, rows) = (RunFilter { job: read.job, ..filter.clone() }, u32::try_from(read.rows).unwrap_or(u32::MAX));
-        Ok((read, self.guard.store.runs(&filter, Some(read.after), rows).await?))
+    async fn read(&self, selection: &RunSelection, read: Read) -> Result<(Read, Vec<Run>)> {
+        let (filter, rows) = (RunFilter { job: read.job, ..selection.filter.clone() }, u32::try_from(read.rows).unwrap_or(u32::MAX));
+        let runs = match &selection.key {
+            Some(key) => self.guard.store.runs_with_key(key, &filter, Some(read.after), rows),
+            None => self.guard.store.runs(&filter, Some(read.after), rows),
+        };
+        Ok((read, runs.await?))
     }
 
     /// The parts of this scope that the caller may see. Leaves out folders inside other folders, so that no run counts twice.

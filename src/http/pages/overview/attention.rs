@@ -62,6 +62,7 @@ impl Troubled<'_> {
 
     fn occurrence<'a>(&self, families: &'a [Family]) -> Option<&'a Occurrence> {
         let own = families.iter().filter_map(|family| family.of(self.job.id)).filter(|it| it.due_at == self.newest.times.last);
+        let own = own.filter(|it| it.run_id == self.newest.run || it.key.is_none() && self.health.timers() == 0);
         own.max_by_key(|it| (it.result != OccurrenceResult::Excused, it.is_repaired))
     }
 }
@@ -116,9 +117,14 @@ async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, families: &[Family
         None => history::run(&visit.context.store, &visit.context.engine, culprit).await.ok().flatten(),
     };
     let own = culprit.as_ref().filter(|run| run.job_id == job.id && Verdict::of_run(run) == newest.verdict);
+    let text = own.map_or_else(|| newest.verdict.sentence(step.and_then(|step| step.job_name.as_deref())), ending::sentence);
     Concern {
         verdict: Some(occurrence.map(Occurrence::verdict).filter(|it| *it == Verdict::OPEN).unwrap_or(newest.verdict)),
-        text: own.map_or_else(|| newest.verdict.sentence(step.and_then(|step| step.job_name.as_deref())), ending::sentence),
+        text: match health.timers() {
+            0 => text,
+            1 => format!("1 timer or delivery is not done. {text}"),
+            count => format!("{count} timers or deliveries are not done. {text}"),
+        },
         count: health.left().map(|times| times.count).sum(),
         since: health.left().next().map(|times| times.first),
         is_retried: occurrence.is_some_and(|it| it.result == OccurrenceResult::Open && it.is_repaired),

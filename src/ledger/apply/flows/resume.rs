@@ -77,7 +77,7 @@ impl FlowState {
     /// The kept flow that has replaced this one as the result of its occurrence.
     pub(crate) fn newer_flow(&self, id: RunId, flow: &Group) -> Option<(RunId, &Arc<Group>)> {
         let has_run = |id: RunId, flow: &Group| self.round(id).ended_in > 0 || flow.ends().any(|end| end.verdict().result.has_run());
-        let started = self.at(flow.job(), flow.scheduled_at).filter(|(other, flow)| has_run(*other, flow));
+        let started = self.at(flow.job(), flow.scheduled_at, flow.key()).filter(|(other, flow)| has_run(*other, flow));
         started.max_by_key(|(other, flow)| (self.round(*other).ended_in, flow.ended_at)).filter(|(newest, _)| *newest != id)
     }
 }

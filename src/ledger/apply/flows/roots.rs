@@ -46,6 +46,7 @@ impl Ledger {
             (1.., _) => Trigger::Resume,
             (_, 2..) => Trigger::Retry,
             _ if self.rounds().any(|round| self.id_in_round(round, root.job, flow.scheduled_at, 1) == end.run) => Trigger::Schedule,
+            _ if flow.key().is_some() => Trigger::Timer,
             _ => Trigger::Manual,
         };
         Some(Run {

@@ -33,7 +33,10 @@ impl FlowState {
         let mut edges = flow.members.iter().flat_map(|step| &step.after);
         let has_later_work = edges.any(|edge| edge.step == step && matches!(edge.on, On::Success | On::Done));
         let has_found = |flow: &Group| flow.members.iter().any(|step| step.job == job && step.has_found_work());
-        has_later_work && self.at(flow.job(), flow.scheduled_at).any(|(id, flow)| self.round(id).had_work.contains(&job) || has_found(flow))
+        has_later_work
+            && self
+                .at(flow.job(), flow.scheduled_at, flow.key())
+                .any(|(id, flow)| self.round(id).had_work.contains(&job) || has_found(flow))
     }
 
     /// The stage of a step, or of the step that a part belongs to.

@@ -7,14 +7,16 @@ use crate::state::Ledger;
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, UnixMs, Verdict};
 
 use super::alarms::Alarms;
+use super::digests;
 use super::work::Work;
 
 impl Ledger {
-    /// The jobs whose reminder or deadline is due.
+    /// The jobs whose reminder, deadline or digest is due.
     #[doc(hidden)]
     pub fn reminders(&self, now: UnixMs) -> impl Iterator<Item = JobId> {
         let deadlines = self.work.deadlines.iter().filter(move |(_, (at, _))| *at <= now).map(|(job, _)| *job);
-        deadlines.chain(self.work.alarms.keys().copied().filter(move |job| reminding_rule(self, *job, now).is_some()))
+        let digests = self.work.digests.keys().copied().filter(move |job| digests::due_message(self, *job, now).is_some());
+        deadlines.chain(digests).chain(self.work.alarms.keys().copied().filter(move |job| reminding_rule(self, *job, now).is_some()))
     }
 }
 
@@ -34,6 +36,7 @@ fn reminding_rule(ledger: &Ledger, job: JobId, now: UnixMs) -> Option<Rule> {
 }
 
 pub(super) fn remind(ledger: &mut Ledger, at: UnixMs, job: JobId) {
+    digests::tell(ledger, at, job);
     if let Some((_, report)) = ledger.work.deadlines.get(&job).filter(|(deadline, _)| *deadline <= at).cloned() {
         ledger.work.deadlines.remove(&job);
         if let Some(rule) = ledger.rule_for(job) {

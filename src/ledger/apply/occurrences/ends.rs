@@ -76,7 +76,7 @@ impl Ends<'_> {
             self.0.flows.round_mut(id).ended_in = turn.index;
         }
         if flow.resumes > 0 || self.0.backfill_of(id).is_some() {
-            repair_ended(self.0, turn, (flow.job(), flow.scheduled_at), counts.then_some(verdict));
+            repair_ended(self.0, turn, (flow.job(), flow.scheduled_at), flow.key(), counts.then_some(verdict));
         }
         let is_needless = !counts && self.0.flows.round(id).is_recalled;
         Ok((verdict.has_work_left() || flow.state() != RunState::Succeeded) && !is_needless)
@@ -90,11 +90,16 @@ impl Ends<'_> {
         }
         let is_blamed = self.0.health().of(row.job_id).is_some_and(|health| health.blames(row.id));
         let is_lost_in = |(run, verdict): (RunId, Verdict)| run == row.id && verdict.cause == Some(Cause::Lost) && verdict.step == 0;
-        if is_blamed || self.0.needed().verdicts(row.job_id).any(is_lost_in) {
+        if is_blamed || undone_key(self.0, &row).is_some() || self.0.needed().verdicts(row.job_id).any(is_lost_in) {
             let is_by_hand = !self.0.is_of_schedule(&row) && !row.is_backfill();
             judge_lone(self.0, turn, Ended { source: row.id, is_by_hand, row, at });
         }
     }
+}
+
+/// The key of the timer that counts as not done because of this run.
+fn undone_key(ledger: &Ledger, row: &Run) -> Option<Arc<str>> {
+    ledger.work.digests.get(&row.job_id)?.key_of(row)
 }
 
 /// Judges a run without a flow.
@@ -114,8 +119,16 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));
     let is_manual = is_by_hand && backfill.is_none();
     let has_steps = ledger.had_steps_at(job, due);
+    let key = ledger.key_of(source).map(Arc::from).or_else(|| undone_key(ledger, &row));
+    let lost = &ledger.work.lost_timers;
+    let may_be_timer = key.is_none() && !lost.is_empty() && backfill.is_none() && !ledger.is_of_schedule(&row);
+    // The history has its key, and the digest is counted from there. No repeat of the timer could end a trouble of the schedule.
+    if may_be_timer && [job, ledger.root_of(job)].iter().any(|job| lost.contains_key(&(*job, due))) {
+        return;
+    }
     let work = Work {
         source,
+        key,
         origin: backfill.map_or(Origin::Live, Origin::Backfill),
         is_manual,
         is_partial: is_manual && (ledger.children_of(job).next().is_some() || ledger.is_step(job)),
@@ -124,7 +137,7 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     };
     judge(ledger, turn, &work);
     if backfill.is_some() {
-        repair_ended(ledger, turn, (job, due), verdict.result.has_run().then_some(verdict));
+        repair_ended(ledger, turn, (job, due), None, verdict.result.has_run().then_some(verdict));
     } else if has_steps && !is_manual && !verdict.result.has_run() {
         judge_steps_of_skipped(ledger, turn, &work);
     }

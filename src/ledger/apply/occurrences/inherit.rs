@@ -1,6 +1,7 @@
 //! Takes over the troubles from before the ledger judged occurrences. That sends no message, and ends no alarm. Only the work
 //! that a lost ledger had open is news.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
@@ -135,7 +136,7 @@ pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs,
         let job = run.job_id;
         let root = ledger.root_of(job);
         // A worker has brought it, or a repair has begun since the leader read the history.
-        if ledger.is_open_at(job, run.scheduled_at) || ledger.work.repairs.verdict((root, run.scheduled_at)).is_some() {
+        if ledger.is_open_at(job, run.scheduled_at) || ledger.work.repairs.verdict((root, run.scheduled_at), None).is_some() {
             continue;
         }
         let origin = if is_overtaken { Origin::Repair { is_overtaken } } else { Origin::Live };
@@ -144,7 +145,12 @@ pub(super) fn from_lost_ledger(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs,
         let source = if job == root { run.id } else { RunId(uuid::Uuid::nil()) };
         judge(ledger, turn, &Work { source, origin, root, blame, is_manual, is_partial, ..Work::of(Arc::new(run), verdict, at) });
     }
-    ledger.work.health.heir_after.take_if(|_| is_last);
+    if is_last {
+        ledger.work.health.heir_after = None;
+        let open = BTreeSet::from_iter(ledger.work.adopted.keys().map(|run| run.instant()));
+        ledger.work.lost_timers =
+            std::mem::take(&mut ledger.work.lost_timers).into_iter().filter(|((_, due), ())| open.contains(due)).collect();
+    }
 }
 
 /// Gives each fire the fate that a decision would have given it, except that none starts.

@@ -11,6 +11,7 @@ use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, UnixMs, Verdict};
 
 use super::alarms::Alarms;
 use super::deadlines::DeadlineOf;
+use super::digests;
 use super::work::{Origin, Work};
 
 /// The report of a backfill names this many times.
@@ -20,6 +21,13 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     let job = work.job();
     if work.verdict != Verdict::DONE && !ledger.has_job(job) {
         return;
+    }
+    if let Some(key) = work.key.clone() {
+        // It may have been the oldest open run.
+        if ledger.work.health.keep_order(job, None, None) {
+            turn.ahead.push((job, work.root));
+        }
+        return digests::judge(ledger, work, key);
     }
     let is_unstarted_backfill = matches!(work.origin, Origin::Backfill(_)) && job == work.root && !work.verdict.result.has_run();
     if ledger.is_needed(job) && !work.is_manual && !is_unstarted_backfill {
@@ -141,7 +149,7 @@ fn set_deadline(ledger: &mut Ledger, work: &Work) {
         Some(Cause::Paused) => work.verdict.step > 0 || job != work.root && work.run.reason == Some(Reason::Paused),
         _ => false,
     };
-    if !is_left_out || work.origin != Origin::Live || ledger.is_in_trouble(job, None) {
+    if !is_left_out || work.origin != Origin::Live || ledger.notifications.troubles.get(&job).is_some_and(|it| !it.told.is_empty()) {
         return;
     }
     if let Some(rule) = ledger.rule_for(job).filter(|rule| rule.on.contains(&Event::Overdue))

@@ -2,6 +2,7 @@
 //!
 //! - `ends` finds the `work` that has got a result. `judge` gives that to health and `needs`, and `alarms` tells the targets.
 //! - `clock` has the messages that only the time causes. `deadlines` judges `finish_by`, for the jobs that `watches` finds.
+//! - `digests` counts and tells the timers and deliveries that are not done.
 //! - `repair` opens a flow for another round, with the steps of a `selection`.
 //! - `inherit` takes over earlier troubles. `below_7` has the rules for messages in clusters of a lower level.
 
@@ -9,6 +10,7 @@ mod alarms;
 mod below_7;
 mod clock;
 mod deadlines;
+mod digests;
 mod ends;
 mod inherit;
 mod judge;
@@ -75,6 +77,8 @@ impl Ledger {
             OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
             OccurrenceCommand::NewestDone(jobs) => jobs.into_iter().for_each(|(job, done)| settle(self, turn, job, done)),
             OccurrenceCommand::Lost { at, work, is_last } => inherit::from_lost_ledger(self, turn, at, work, is_last),
+            OccurrenceCommand::RecallTimers { up_to, timers } => digests::recall(self, up_to, timers),
+            OccurrenceCommand::DismissTimers { at, request, job } => return digests::dismiss(self, at, &request, job),
             OccurrenceCommand::Gaps { at, gaps } => inherit::from_gaps(self, turn, at, gaps),
         }
         Reply::Done

@@ -30,12 +30,12 @@ impl Ledger {
     pub fn is_repaired(&self, job: JobId, due: UnixMs) -> bool {
         let root = self.root_of(job);
         // A later repair can have failed, and still be open.
-        self.work.repairs.verdict((root, due)).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
+        self.work.repairs.verdict((root, due), None).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
     }
 
     /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
     pub(crate) fn is_taken_from_backfill(&self, only: Only, job: JobId, due: UnixMs) -> bool {
-        let repaired = self.work.repairs.verdict((job, due));
+        let repaired = self.work.repairs.verdict((job, due), None);
         match only {
             _ if self.level() < OCCURRENCES => false,
             Only::All => false,
@@ -65,12 +65,19 @@ pub(crate) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair) -> Re
 }
 
 /// Once an occurrence is done, none of its earlier flows can be resumed. `verdict` is None if the repair never started.
-pub(super) fn repair_ended(ledger: &mut Ledger, turn: &Turn, occurrence @ (root, due): (JobId, UnixMs), verdict: Option<Verdict>) {
-    ledger.work.repairs.note(turn.index, occurrence, verdict);
+pub(super) fn repair_ended(
+    ledger: &mut Ledger,
+    turn: &Turn,
+    occurrence @ (root, due): (JobId, UnixMs),
+    key: Option<&str>,
+    verdict: Option<Verdict>,
+) {
+    let repairs = if key.is_some() { &mut ledger.work.timer_repairs } else { &mut ledger.work.repairs };
+    repairs.note(turn.index, occurrence, key, verdict);
     if verdict.is_none_or(Verdict::has_work_left) || mutation::is(Mutation::RepairsTwice) {
         return;
     }
-    let ended = ledger.flows.at(root, due).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
+    let ended = ledger.flows.at(root, due, key).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
     for (ended_at, id) in Vec::from_iter(ended.filter(|kept| ledger.flows.kept.by_end.contains(kept))) {
         ledger.flows.stop_keeping(ended_at, id);
         ledger.forget_flow(id);
@@ -116,7 +123,11 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
     }
     let marks = flow.members.iter().filter(|step| repair.action.marks(step.job)).count();
     let runs_nothing = marks > 0 && selections.iter().filter(|step| step.is_selected()).count() == marks;
-    if !runs_nothing && ledger.jobs.get(&flow.job()).is_some_and(|root| ledger.is_blocked(flow.job(), root.head().overlap)) {
+    // The repair of a timer waits at the gate, because a busy job is never free.
+    if !runs_nothing
+        && flow.key().is_none()
+        && ledger.jobs.get(&flow.job()).is_some_and(|root| ledger.is_blocked(flow.job(), root.head().overlap))
+    {
         return Err(Unfit::Overlaps);
     }
     if ledger.level() >= OCCURRENCES && !mutation::is(Mutation::RepairsTwice) {
@@ -137,10 +148,13 @@ fn check_values(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Un
 
 /// One repair of an occurrence runs at a time, and none repeats the work of another one unasked.
 fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Unfit> {
-    if ledger.is_open_at(flow.job(), flow.scheduled_at) {
+    if ledger.is_open_with(flow.job(), flow.scheduled_at, flow.key()) {
         return Err(Unfit::OccurrenceOpen);
     }
-    if repair.checked_at.is_some_and(|index| ledger.work.repairs.may_follow(index, (flow.job(), flow.scheduled_at))) {
+    if repair
+        .checked_at
+        .is_some_and(|index| ledger.work.repairs_of(flow.key()).may_follow(index, (flow.job(), flow.scheduled_at), flow.key()))
+    {
         return Err(Unfit::RepairedMeanwhile);
     }
     let successes = |id: RunId| {
@@ -158,7 +172,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     // Without the history: a live flow has failed, and only a later success or a deletion can have ended that trouble.
     let was_live = ledger.flows.round(id).ended_in > 0 && ledger.backfill_of(id).is_none();
     let has_failed = was_live && Verdict::of_flow(&ledger.flows.verdicts(id, &flow)).result == OccurrenceResult::Failed;
-    let has_recovered = has_failed && ledger.has_job(flow.job()) && ledger.health().of(flow.job()).is_none();
+    let has_recovered = has_failed && flow.key().is_none() && ledger.has_job(flow.job()) && ledger.health().of(flow.job()).is_none();
     overtaken.extend(has_recovered.then(|| flow.job()));
     // The success of a step does not stand for the steps after it.
     let is_overtaken = overtaken.contains(&flow.job()) && !ledger.is_step(flow.job());
@@ -169,7 +183,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
             ledger.flows.stop_keeping(ended_at, id);
             round.unreplaced = ledger.flows.unreplaced(id);
         }
-        (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, worker, had_work, .. })) => {
+        (None, Some(PastFlow { parts, parameters, moved_from, found_by, is_manual, worker, had_work, undone, .. })) => {
             // After a snapshot, a group without an end would count as open.
             let ended = |parts: Group| Arc::new(Group { ended_at: Some(at), ..parts });
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), ended(parts))));
@@ -182,6 +196,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
                 found_by,
                 worker,
                 had_work,
+                undone,
                 ..round
             };
         }
@@ -195,6 +210,10 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
             RoundKind::MarkDone { steps: marked.map(|(_, step)| step).collect(), note: note.clone() }
         }
     };
+    if flow.key().is_some() {
+        ledger.flows.last_ticket = ledger.flows.last_ticket.saturating_add(1);
+        round.turn = ledger.flows.last_ticket;
+    }
     round.judged.clear();
     round.resumed.clear();
     round.is_cancelled = false;

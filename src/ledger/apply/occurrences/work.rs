@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::groups::{Broken, End, Group, GroupId, RoundKind, derived_id};
 use crate::occurrences::{Detail, Report};
 use crate::state::{Ledger, blank};
+use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{JobId, Membership, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Values, Verdict};
 
 #[derive(Clone)]
@@ -18,6 +19,8 @@ pub(super) struct Work {
     pub verdict: Verdict,
     pub at: UnixMs,
     pub origin: Origin,
+    /// The key of its timer or delivery.
+    pub key: Option<Arc<str>>,
     pub is_manual: bool,
     pub is_partial: bool,
     /// The first job of its flow, or its own job.
@@ -45,6 +48,7 @@ impl Work {
             verdict,
             at,
             origin: Origin::Live,
+            key: None,
             is_manual: false,
             is_partial: false,
             place: None,
@@ -71,6 +75,7 @@ impl Work {
             _ if member.counted().is_some_and(|end| end.attempt > 1) => Trigger::Retry,
             _ if step > 0 => Trigger::After,
             (Origin::Backfill(_), _) => Trigger::Backfill,
+            _ if ledger.key_of(id).is_some() => Trigger::Timer,
             _ if is_manual => Trigger::Manual,
             _ => Trigger::Schedule,
         };
@@ -89,6 +94,7 @@ impl Work {
         Ok(Work {
             source,
             origin,
+            key: ledger.key_of(id).map(Arc::from),
             is_manual,
             is_partial: is_manual && lacks_steps,
             root,
@@ -117,6 +123,7 @@ impl Work {
         let own = ledger.with_parameters(Run { id: self.source, ..Run::clone(&self.run) });
         let mut detail = Detail {
             parameters: own.parameters,
+            key: self.key.as_deref().map(str::to_owned).or(own.key),
             flow: own.flow.map(|place| *place),
             backfill: own.backfill_id,
             found_by: ledger.days().found_by(self.source, self.place.map(|(flow, _)| flow)),
@@ -137,7 +144,7 @@ impl Work {
                 let defaults = ledger.jobs.get(&self.root).into_iter().flat_map(|job| job.parameters());
                 let given = flow.parameters.iter().flat_map(|given| Values::clone(given));
                 detail.parameters = defaults.filter_map(|(name, default)| Some((name, default?))).chain(given).collect();
-                detail.parameters.retain(|name, _| !name.starts_with(crate::apply::parameters::OF_EVENT));
+                detail.parameters.retain(|name, _| !name.starts_with(crate::apply::parameters::OF_EVENT) && name != KEY_ENTRY);
             }
         }
         Report { run: self.run.clone(), detail, is_partial: self.is_partial }
@@ -175,13 +182,19 @@ impl Ledger {
 
     /// Whether the work of a job for this time can still go on by itself.
     pub fn is_open_at(&self, job: JobId, due: UnixMs) -> bool {
+        self.is_open_with(job, due, None)
+    }
+
+    /// The same for the timer or delivery with this key, or for the work without one.
+    pub fn is_open_with(&self, job: JobId, due: UnixMs, key: Option<&str>) -> bool {
         let root = self.root_of(job);
+        let is_own = |id: RunId, flow: &Group| flow.scheduled_at == due && self.key_of(id) == key;
         let is_pending = |flow: &Group| root == job || flow.members.iter().any(|member| member.job == job && member.end.is_none());
-        self.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).next().is_some()
-            || self.waiting_of(root).any(|fire| fire.scheduled_at == due)
-            || self.flows.open_of(root).any(|(_, flow)| flow.scheduled_at == due && is_pending(flow))
+        self.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).any(|((_, run), ())| self.key_of(*run) == key)
+            || key.is_none() && self.waiting_of(root).any(|fire| fire.scheduled_at == due)
+            || self.flows.open_of(root).any(|(id, flow)| is_own(id.flow, flow) && is_pending(flow))
             // A manual flow can begin in the middle.
-            || self.flows.open_of(job).any(|(_, flow)| flow.scheduled_at == due)
+            || self.flows.open_of(job).any(|(id, flow)| is_own(id.flow, flow))
     }
 
     /// Whether any job may have open work for an earlier time.

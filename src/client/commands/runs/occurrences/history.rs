@@ -21,6 +21,7 @@ pub fn list(api: &Api, screen: &Screen, command: &JobHistory) -> Outcome {
     let time = |typed: &Option<String>| typed.as_ref().map(|typed| times::instant(typed, screen.now).map(|at| at.to_string())).transpose();
     let filters = [
         ("result", (!command.results.is_empty()).then(|| command.results.join(","))),
+        ("key", command.key.clone()),
         ("folder", command.folder.clone()),
         ("since", time(&command.since)?),
         ("until", time(&command.until)?),
@@ -78,7 +79,9 @@ fn read_grid(api: &Api, job: JobId, path: &str, query: &[(&str, String)], count:
 fn row(screen: &Screen, it: OccurrenceSummary) -> Vec<String> {
     let parameters = pairs(&it.parameters);
     let repair = if it.result == OccurrenceResult::Done { "repaired" } else { "repair" };
-    let notes = [(it.is_manual, "manual"), (it.is_partial, "partial"), (it.is_repaired, repair), (!parameters.is_empty(), &parameters)];
+    let origin = it.key.as_ref().map_or("manual".to_owned(), |key| format!("key {key}"));
+    let notes =
+        [(it.is_manual, origin.as_str()), (it.is_partial, "partial"), (it.is_repaired, repair), (!parameters.is_empty(), &parameters)];
     vec![
         due(screen, &it),
         it.job_name.clone(),

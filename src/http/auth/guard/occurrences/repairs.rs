@@ -5,7 +5,8 @@ use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_engine::api::{EngineError, FlowError, RepairPlan, Requester};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
-use chrono_flow_model::{Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
+use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::{JobId, Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
 
 const SELECTED: &str = "all steps that would run";
 
@@ -44,6 +45,16 @@ impl EngineGuard {
         self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
         plan.stale.retain(|name| self.sees_name(name));
         Ok(RepairPlan { root, command: None, ..plan })
+    }
+
+    pub async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Outcome<RepeatedTimers> {
+        self.need_flow(job, Permit::Operate).await?;
+        self.engine.get()?.repeat_timers(job, asked, requester).await
+    }
+
+    pub async fn dismiss_timers(&self, job: JobId, requester: Requester) -> Outcome<()> {
+        self.need_flow(job, Permit::Operate).await?;
+        self.engine.get()?.dismiss_timers(job, requester).await
     }
 
     /// Checks the rights that need no plan, because its objections tell of the steps. Returns the occurrence of the run's job.

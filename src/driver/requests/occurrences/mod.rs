@@ -1,4 +1,7 @@
-//! Lists occurrences, and starts their repairs.
+//! Lists occurrences, and starts their repairs. `timers` repeats many at once, and `objections` explains refusals.
+
+mod objections;
+mod timers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +14,16 @@ use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, Occurrence
 use chrono_flow_engine::query::occurrences::live::Today;
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
 use chrono_flow_engine::query::recorded::ON_HOLD;
-use chrono_flow_ledger::{Command, FlowCommand, Ledger, OccurrenceCommand, Repair, RepairAction, Unfit};
+use chrono_flow_ledger::{Command, FlowCommand, Ledger, OccurrenceCommand, Repair, RepairAction};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::{
-    AuditObject, Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, UnixMs,
+    AuditObject, Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, RunState, TimerName, UnixMs,
 };
 
 use super::flows::refusals::{Subject, names, refusal};
+use objections::in_words;
 
 /// A resume works without the database. It waits this long for what the history knows.
 const HISTORY_WAIT: Duration = Duration::from_secs(2);
@@ -51,7 +56,8 @@ impl OccurrencesApi for EngineHandle {
 
     async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
         let find = |ledger: &Ledger| {
-            let kept = ledger.resumable_flows().filter(|flow| flow.members.len() > 1 && flow.state() == RunState::Failed);
+            let kept =
+                ledger.resumable_flows().filter(|flow| flow.members.len() > 1 && flow.key().is_none() && flow.state() == RunState::Failed);
             let mut times = Vec::from_iter(kept.map(|flow| (flow.job(), flow.scheduled_at)));
             // Only the health knows the flows of a lost ledger.
             for (root, health) in ledger.health().iter().filter(|(_, health)| health.newest().is_some_and(|it| it.verdict.step > 0)) {
@@ -67,8 +73,8 @@ impl OccurrencesApi for EngineHandle {
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
         let ledger = self.inner.shared.current();
         match job {
-            Some(job) => Vec::from_iter(ledger.health().of(job).map(|health| (job, health.clone()))),
-            None => ledger.health().iter().map(|(job, health)| (job, health.clone())).collect(),
+            Some(job) => Vec::from_iter(ledger.whole_health(job).map(|health| (job, health))),
+            None => ledger.jobs_in_trouble().collect(),
         }
     }
 
@@ -107,7 +113,7 @@ impl OccurrencesApi for EngineHandle {
             });
         }
 
-        let overtaken = self.inner.overtaken(root.job_id, root.due_at).await?;
+        let overtaken = if root.key.is_some() { Vec::new() } else { self.inner.overtaken(root.job_id, root.due_at).await? };
         let field = if matches!(asked, RepairRequest::RepeatOnly(_)) { "only" } else { "from" };
         let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
         let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
@@ -145,6 +151,14 @@ impl OccurrencesApi for EngineHandle {
         };
         Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted, undone_by })
     }
+
+    async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Result<RepeatedTimers, EngineError> {
+        timers::repeat(self, job, asked, &requester).await
+    }
+
+    async fn dismiss_timers(&self, job: JobId, requester: Requester) -> Result<(), EngineError> {
+        timers::dismiss(self, job, &requester).await
+    }
 }
 
 impl EngineState {
@@ -173,10 +187,14 @@ impl EngineState {
         let root = flow.steps.first().and_then(|root| root.job_id).unwrap_or_default();
         let mut reader = Reader::strict(self);
         let reading = async {
-            let families = reader.families_at([(root, flow.scheduled_at)]).await?;
+            let timer = reader.ledger.key_of(flow.id).map(|key| TimerName { job: root, due: flow.scheduled_at, key: key.to_owned() });
+            let (families, overtaken) = match timer {
+                Some(timer) => (reader.families_of([timer]).await?, Vec::new()),
+                None => (reader.families_at([(root, flow.scheduled_at)]).await?, self.overtaken(root, flow.scheduled_at).await?),
+            };
             let is_own = |run: &chrono_flow_model::Run| run.flow.as_ref().is_some_and(|place| place.id == flow.id);
             let own = families.iter().find(|family| family.runs.iter().any(is_own)).and_then(|family| family.of(root)).cloned();
-            Ok::<_, EngineError>((own, self.overtaken(root, flow.scheduled_at).await?))
+            Ok::<_, EngineError>((own, overtaken))
         };
         let (own, overtaken) = tokio::time::timeout(HISTORY_WAIT, reading).await.ok().and_then(Result::ok).unwrap_or_default();
         let later = own.filter(|it| it.flow_id != Some(flow.id) && !reader.ledger.has_made(&request));
@@ -193,92 +211,5 @@ impl EngineState {
         }
         let repair = Repair { at, request, flow: flow.id, action: RepairAction::Resume { from }, past: None, checked_at: None, overtaken };
         Ok(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))))
-    }
-}
-
-/// `field` is the one that names a step.
-fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
-    const REPEAT_ALL: &str = "Repeat the whole flow, without `from` and `only`";
-    match objection {
-        Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
-        Objection::SeveralTimes(count) => FlowError::new(
-            "several_times",
-            format!("this run stands for {count} skipped times"),
-            "A backfill runs them: chrono-flow job backfill JOB",
-        ),
-        Objection::JobDeleted => {
-            FlowError::new("job_deleted", "the job of this work, or its root, was deleted", "Create it again, and backfill the time")
-        }
-        Objection::NoSuchStep => FlowError::no_such_step().at(field),
-        Objection::StepsUnknown => FlowError::new(
-            "history_unknown",
-            "the history has no runs of the other steps for this time",
-            "Repeat or backfill the whole flow",
-        ),
-        Objection::FlowUnknown => FlowError::new(
-            "history_unknown",
-            "the history does not say whether this manual run had later steps",
-            "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
-        ),
-        Objection::ValueGone(step, name) => FlowError::new(
-            "values_gone",
-            format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),
-            REPEAT_ALL,
-        )
-        .about(vec![step]),
-        Objection::ValueForeign(step, name) => FlowError::new(
-            "value_refused",
-            format!("steps of another folder could write `{name}`, which this step did not get before it left them"),
-            REPEAT_ALL,
-        )
-        .about(vec![step]),
-        Objection::MessageGone(target) => FlowError::new(
-            "values_gone",
-            format!("the target `{target}` starts this job, and the variables of its message are not kept"),
-            "To run it without a message: chrono-flow run again RUN",
-        ),
-        Objection::ValueMissing(step, name) => {
-            let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
-            FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])
-        }
-        Objection::ValueRefused(step, refusal) => {
-            FlowError::new("invalid_value", format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
-                .at(format!("values.{}", refusal.name))
-                .about(vec![step])
-        }
-        Objection::ValueOutdated(step, refusal) => FlowError::new(
-            "value_refused",
-            format!("{refusal}. That is today's rule of the job"),
-            "Change the rule, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE",
-        )
-        .about(vec![step]),
-        Objection::ValueUnused(name) => FlowError::new(
-            "invalid_value",
-            format!("no later step that is still to run has the parameter `{name}`"),
-            "Check the name, or leave it out",
-        )
-        .at("values"),
-        Objection::DoneAlready(left) if left.is_empty() => {
-            FlowError::new("done_already", "this work is done, or was not needed", "There is nothing to mark")
-        }
-        Objection::DoneAlready(left) => FlowError::new(
-            "done_already",
-            "this step has no work left, but others have",
-            "Mark the run of such a step: chrono-flow flow show RUN",
-        )
-        .about(left),
-        Objection::IsPart => {
-            FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
-        }
-        Objection::Drained(step, worker) => FlowError::new(
-            "worker_drained",
-            format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
-            "Undo the drain, or mark the step as done",
-        )
-        .about(vec![step]),
-        Objection::MayStillRun(worker) => {
-            let cause = format!("the command may still be running on {worker}, which does not respond");
-            FlowError::new("may_still_run", cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")
-        }
     }
 }

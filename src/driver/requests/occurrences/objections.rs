@@ -1,0 +1,94 @@
+//! The words for a repair that can't begin.
+
+use crate::occurrences::reader::Reader;
+use crate::requests::flows::refusals::{Subject, refusal};
+use chrono_flow_engine::api::FlowError;
+use chrono_flow_engine::query::occurrences::repair::Objection;
+use chrono_flow_ledger::Unfit;
+
+/// `field` is the one that names a step.
+pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
+    const REPEAT_ALL: &str = "Repeat the whole flow, without `from` and `only`";
+    match objection {
+        Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
+        Objection::SeveralTimes(count) => FlowError::new(
+            "several_times",
+            format!("this run stands for {count} skipped times"),
+            "A backfill runs them: chrono-flow job backfill JOB",
+        ),
+        Objection::JobDeleted => {
+            FlowError::new("job_deleted", "the job of this work, or its root, was deleted", "Create it again, and backfill the time")
+        }
+        Objection::NoSuchStep => FlowError::no_such_step().at(field),
+        Objection::StepsUnknown => FlowError::new(
+            "history_unknown",
+            "the history has no runs of the other steps for this time",
+            "Repeat or backfill the whole flow",
+        ),
+        Objection::FlowUnknown => FlowError::new(
+            "history_unknown",
+            "the history does not say whether this manual run had later steps",
+            "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
+        ),
+        Objection::ValueGone(step, name) => FlowError::new(
+            "values_gone",
+            format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),
+            REPEAT_ALL,
+        )
+        .about(vec![step]),
+        Objection::ValueForeign(step, name) => FlowError::new(
+            "value_refused",
+            format!("steps of another folder could write `{name}`, which this step did not get before it left them"),
+            REPEAT_ALL,
+        )
+        .about(vec![step]),
+        Objection::MessageGone(target) => FlowError::new(
+            "values_gone",
+            format!("the target `{target}` starts this job, and the variables of its message are not kept"),
+            "To run it without a message: chrono-flow run again RUN",
+        ),
+        Objection::ValueMissing(step, name) => {
+            let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
+            FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])
+        }
+        Objection::ValueRefused(step, refusal) => {
+            FlowError::new("invalid_value", format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
+                .at(format!("values.{}", refusal.name))
+                .about(vec![step])
+        }
+        Objection::ValueOutdated(step, refusal) => FlowError::new(
+            "value_refused",
+            format!("{refusal}. That is today's rule of the job"),
+            "Change the rule, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE",
+        )
+        .about(vec![step]),
+        Objection::ValueUnused(name) => FlowError::new(
+            "invalid_value",
+            format!("no later step that is still to run has the parameter `{name}`"),
+            "Check the name, or leave it out",
+        )
+        .at("values"),
+        Objection::DoneAlready(left) if left.is_empty() => {
+            FlowError::new("done_already", "this work is done, or was not needed", "There is nothing to mark")
+        }
+        Objection::DoneAlready(left) => FlowError::new(
+            "done_already",
+            "this step has no work left, but others have",
+            "Mark the run of such a step: chrono-flow flow show RUN",
+        )
+        .about(left),
+        Objection::IsPart => {
+            FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
+        }
+        Objection::Drained(step, worker) => FlowError::new(
+            "worker_drained",
+            format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
+            "Undo the drain, or mark the step as done",
+        )
+        .about(vec![step]),
+        Objection::MayStillRun(worker) => {
+            let cause = format!("the command may still be running on {worker}, which does not respond");
+            FlowError::new("may_still_run", cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")
+        }
+    }
+}
