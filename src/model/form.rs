@@ -172,7 +172,8 @@ pub fn has_type(schema: &Value, value: &Value) -> bool {
 pub fn choices(schema: &Value) -> Vec<(&str, &str)> {
     // The other alternative of an optional field is null.
     let schema = schema["anyOf"].get(0).unwrap_or(schema);
-    let plain = schema["enum"].as_array().into_iter().flatten().filter_map(|text| Some((text.as_str()?, "")));
+    let plain = schema["enum"].as_array().into_iter().flatten().enumerate();
+    let plain = plain.filter_map(|(at, text)| Some((text.as_str()?, schema["x-enum-descriptions"][at].as_str().unwrap_or_default())));
     let described = schema["oneOf"].as_array().into_iter().flatten();
     let described = described.filter_map(|one| Some((one["const"].as_str()?, one["description"].as_str().unwrap_or_default())));
     plain.chain(described).collect()

@@ -67,6 +67,8 @@ impl Surface {
     }
 
     fn add_routes(&mut self, document: &Value) {
+        // Generated clients have a class for each.
+        document["components"]["schemas"].as_object().unwrap().keys().for_each(|name| self.add("schemas", name));
         for (path, methods) in document["paths"].as_object().unwrap() {
             for (method, operation) in methods.as_object().unwrap() {
                 let route = format!("{} {}", method.to_uppercase(), without_names(path));

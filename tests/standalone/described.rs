@@ -15,6 +15,8 @@ fn every_response_matches_the_api_description() {
         .current_dir(&place)
         .args(["run", &format!("http://{}/openapi.json", server.address()), "--checks", checks])
         .args(["--phases", "examples,coverage,fuzzing", "--max-examples", "20", "--seed", "1", "--no-color"])
+        // With random tokens, it would only see 401.
+        .args(["--generation-with-security-parameters", "false"])
         // Without a worker, the server is not ready, and returns 503.
         .args(["--exclude-path", "/readyz"])
         .output()

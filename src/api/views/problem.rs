@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::{JobId, Revision};
 
 /// All fields have defaults, because the error may come from a proxy.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(!default, description = "An error (RFC 9457).")]
 pub struct ProblemView {
     pub r#type: String,
     pub title: String,
@@ -22,7 +24,7 @@ pub struct ProblemView {
 }
 
 /// The fields that only some errors have.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Members {
     /// The path of the wrong field.
     #[serde(skip_serializing_if = "Option::is_none")]

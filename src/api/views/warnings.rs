@@ -25,6 +25,7 @@ impl FromIterator<Warning> for Warnings {
 
 /// The response to a change.
 #[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Saved{T}")]
 pub struct Warned<T> {
     #[serde(flatten)]
     pub changed: T,

@@ -36,7 +36,7 @@ use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, FolderInfo, JobFlow,
-    JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
+    JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo,
 };
 
 use super::openapi::{self, named};

@@ -34,7 +34,6 @@ pub struct BatchResult {
     /// The id of the new job. null: it has failed.
     pub id: Option<JobId>,
     /// The error, as in the body of an error response. null: the job is created.
-    #[schemars(with = "Option<Map<String, Value>>")]
     pub error: Option<ProblemView>,
     /// Only those about unknown secrets.
     #[serde(flatten)]
