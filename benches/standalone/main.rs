@@ -12,6 +12,7 @@ mod lateness;
 mod memory;
 mod occurrences;
 mod readers;
+mod requests;
 mod server;
 #[path = "../support/mod.rs"]
 #[allow(dead_code)] // Not every bench uses everything in the shared code.
@@ -22,6 +23,8 @@ fn main() -> anyhow::Result<()> {
     support::run(&[
         ("guardian", guardian::run),
         ("throughput", throughput::run),
+        ("requests", requests::rate),
+        ("waiting", requests::waiting),
         ("lateness", lateness::run),
         ("flows", |effort| support::flows::run::<(server::Server, tempfile::TempDir)>(effort, 10)),
         ("jobs", jobs::run),

@@ -15,9 +15,9 @@ use crate::support::figures::{Cpu, guardian_of, median};
 use crate::support::{Effort, directory, now, sleep_until};
 
 /// From the start of a round to its instant.
-const AHEAD_MS: i64 = 5_000;
+pub const AHEAD_MS: i64 = 5_000;
 /// The server decides 2 s ahead. Its processor time counts from here on.
-const COUNT_FROM_MS: i64 = 3_000;
+pub const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How often the metrics are read. Prometheus usually reads them every 15 to 60 seconds.
 const READ_EVERY: Duration = Duration::from_secs(5);
@@ -128,7 +128,7 @@ fn history_of(dir: &Path) -> Result<Connection> {
 }
 
 /// Waits until the database has this number of rows. Returns the time.
-fn wait_recorded(dir: &Path, runs: usize) -> Result<UnixMs> {
+pub fn wait_recorded(dir: &Path, runs: usize) -> Result<UnixMs> {
     let history = history_of(dir)?;
     let mut count = history.prepare("SELECT run_count FROM meta")?;
     let started = Instant::now();
@@ -140,7 +140,7 @@ fn wait_recorded(dir: &Path, runs: usize) -> Result<UnixMs> {
 }
 
 /// The first start, the last end, and the number of successful runs.
-fn history(dir: &Path) -> Result<(UnixMs, UnixMs, usize)> {
+pub fn history(dir: &Path) -> Result<(UnixMs, UnixMs, usize)> {
     let sql = "SELECT min(started_at), max(finished_at), count(*) FILTER (WHERE state = 'succeeded') FROM runs";
     let row = history_of(dir)?.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get::<_, i64>(2)?)))?;
     Ok((UnixMs(row.0), UnixMs(row.1), row.2 as usize))

@@ -97,15 +97,20 @@ pub fn guardian_of(server: u32) -> Result<u32> {
 
 /// The resident memory in bytes.
 pub fn resident_bytes(pid: u32) -> Result<f64> {
-    memory_bytes(pid, "VmRSS:")
+    memory_bytes(pid, "status", "VmRSS:")
 }
 
 pub fn peak_bytes(pid: u32) -> Result<f64> {
-    memory_bytes(pid, "VmHWM:")
+    memory_bytes(pid, "status", "VmHWM:")
 }
 
-fn memory_bytes(pid: u32, field: &str) -> Result<f64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
+/// The resident memory, with its share of the pages that other processes have, too.
+pub fn proportional_bytes(pid: u32) -> Result<f64> {
+    memory_bytes(pid, "smaps_rollup", "Pss:")
+}
+
+fn memory_bytes(pid: u32, file: &str, field: &str) -> Result<f64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/{file}"))?;
     let line = text.lines().find_map(|line| line.strip_prefix(field)).context("the process has ended")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0)
 }

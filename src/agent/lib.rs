@@ -11,7 +11,8 @@
 //! - On disk: `datadir` is the locked directory, `journal` the record of runs, and `recover` reads it after a restart. `output` keeps what
 //!   commands print.
 //! - `users`: the users that commands run as. `privileges`: leaves the right to become them to the guardian.
-//! - `http_request`: the process that runs an HTTP job. `fuzz`: entry points for the fuzz targets.
+//! - `http_request`: sends the request of an HTTP job. `open_files`: how many can wait at once.
+//! - `fuzz`: entry points for the fuzz targets.
 //!
 //! Guarantees (PROTOCOL C, D1, E):
 //! - A run starts at most once under one epoch, and only with a valid session, term and permit.
@@ -35,6 +36,7 @@ mod datadir;
 mod driver;
 pub mod http_request;
 mod journal;
+mod open_files;
 mod output;
 mod privileges;
 mod users;
@@ -338,6 +340,10 @@ impl Life {
             let mut runs = Runs::new(limits, past.cluster, past.ledger, past.session);
             let keep_ms = config.keep_runs_ms;
             runs.keep_for(keep_ms);
+            // The guardian keeps the original limit. It has the pipes of kept runs.
+            let original = open_files::limit();
+            let raised = open_files::raise_limit();
+            runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots));
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
             let entered = runtime.enter();
             let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;

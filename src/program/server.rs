@@ -16,10 +16,11 @@ use chrono_flow_platform::telemetry;
 
 use super::exit::{refuse, tell, wrong_usage};
 
-/// Runs the guardian or an HTTP request, if a server has started this process for that.
+/// Runs the guardian or HTTP requests, if a server has started this process for that.
 pub fn run_child() -> Option<ExitCode> {
     let run = match std::env::args_os().nth(1)?.to_str()? {
         guardian::SUBCOMMAND => guardian::run_process,
+        guardian::SENDER_SUBCOMMAND => guardian::run_sender,
         http_request::SUBCOMMAND => http_request::run_process,
         _ => return None,
     };

@@ -6,6 +6,7 @@ mod fence;
 mod hanging;
 mod launch;
 mod load;
+mod requests;
 mod scripts;
 mod starts;
 mod support;

@@ -120,7 +120,15 @@ impl Inbox {
     /// bounded.
     pub fn receive(&mut self, link: BorrowedFd<'_>) -> io::Result<Received> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH_FDS_MAX))];
-        let mut control = RecvAncillaryBuffer::new(&mut space);
+        self.receive_with(link, RecvAncillaryBuffer::new(&mut space))
+    }
+
+    /// Like [`Inbox::receive`], from a process that must send no descriptors.
+    pub fn receive_bytes(&mut self, link: BorrowedFd<'_>) -> io::Result<Received> {
+        self.receive_with(link, RecvAncillaryBuffer::default())
+    }
+
+    fn receive_with(&mut self, link: BorrowedFd<'_>, mut control: RecvAncillaryBuffer<'_>) -> io::Result<Received> {
         let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
         let message = recvmsg(link, &mut [IoSliceMut::new(&mut self.chunk)], &mut control, flags)?;
         for part in control.drain() {

@@ -128,6 +128,24 @@ pub(super) enum Report {
     },
 }
 
+impl Report {
+    /// The token of the process that it is about.
+    pub fn token(&self) -> Option<u64> {
+        match *self {
+            Report::Spawned { token, .. }
+            | Report::Refused { token, .. }
+            | Report::Hangs { token, .. }
+            | Report::Exceeded { token, .. }
+            | Report::Exited { token, .. }
+            | Report::Stopped { token, .. }
+            | Report::Unkillable { token, .. }
+            | Report::Wrote { token, .. }
+            | Report::GroupGone { token, .. } => Some(token),
+            Report::Ready { .. } | Report::LeaseSet | Report::Leftover(_) | Report::Revoked { .. } => None,
+        }
+    }
+}
+
 /// The place where a start hangs.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hang {

@@ -30,6 +30,7 @@
 //! kept, retired          its notes for the next agent; its loop after the end of its own agent
 //! handover               the frozen messages between it and later agents
 //! spawning               creates the processes of a run, with their user and their limits
+//! requests               the processes that HTTP requests share
 //! descendants            finds and kills processes
 //! ```
 
@@ -40,6 +41,7 @@ mod handover;
 mod kept;
 mod messages;
 mod process;
+mod requests;
 mod retired;
 mod runs;
 mod signals;
@@ -57,6 +59,7 @@ pub use descendants::proc_table::has_name;
 pub(super) use handover::KeptOrder;
 pub use messages::{End, Enforced, Hang, Limit};
 pub use process::run_process;
+pub use requests::run_sender;
 
 use super::users::RunAs;
 
@@ -84,6 +87,8 @@ impl Setuid {
 
 /// The hidden subcommand that starts a guardian. Its arguments are the umask of commands, [`Setuid`], and the rules of `--run-as`.
 pub const SUBCOMMAND: &str = "guardian";
+/// The hidden subcommand that starts a process for HTTP requests.
+pub const SENDER_SUBCOMMAND: &str = "http-requests";
 /// In place of all arguments: the process is a keeper whose guardian was killed.
 const SWEEP: &str = "sweep";
 /// In place of a umask: keeps the current one.

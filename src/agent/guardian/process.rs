@@ -274,12 +274,13 @@ impl Process {
         let mut interest = PollFlags::empty();
         interest.set(PollFlags::IN, !is_behind && !has_work);
         interest.set(PollFlags::OUT, !self.supervisor.out.is_empty());
-        let mut fds = [
+        let mut fds = vec![
             PollFd::from_borrowed_fd(self.link.as_fd(), interest),
             PollFd::from_borrowed_fd(self.child_ends.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.timer.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.supervisor.keepers.as_fd(), PollFlags::IN),
         ];
+        fds.extend(self.supervisor.senders.watched());
         let timeout_ms = if has_work { Some(0) } else { self.start_poll_ms };
         let timeout = timeout_ms.map(|ms| Timespec { tv_sec: 0, tv_nsec: ms * 1_000_000 });
         match poll(&mut fds, timeout.as_ref()) {
@@ -289,6 +290,8 @@ impl Process {
         let (link, child) = (fds[0].revents(), fds[1].revents());
         let has_news = !fds[3].revents().is_empty();
         let is_timer_fired = !fds[2].revents().is_empty();
+        let senders = Vec::from_iter(fds[4..].iter().map(|fd| !fd.revents().is_empty()));
+        self.supervisor.senders.hear(&senders);
         if is_timer_fired {
             let _ = rustix::io::read(&self.timer, &mut [0_u8; 8]); // Otherwise it stays readable.
             self.timer_armed_boot_ms = None;

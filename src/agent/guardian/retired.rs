@@ -94,14 +94,15 @@ impl Retired<'_> {
         self.supervisor.reap()?;
         let now = boottime_ms();
         let is_expired = self.stop_at_boot_ms.take_if(|at| *at <= now).is_some();
-        let Supervisor { kept, runs, keepers, .. } = &mut *self.supervisor;
-        for (token, entry) in &mut kept.runs {
+        let mut stops = Vec::new();
+        for (token, entry) in &mut self.supervisor.kept.runs {
             let time_out = entry.time_out_boot_ms.take_if(|at| *at <= now).map(|_| Ending::TimedOut);
             if let Some(why) = time_out.or(is_expired.then_some(Ending::NotTakenOver)) {
                 entry.stopping(why);
-                runs.stop(*token, entry.kill_grace_ms(), keepers, now);
+                stops.push((*token, entry.kill_grace_ms()));
             }
         }
+        stops.into_iter().try_for_each(|(token, grace_ms)| self.supervisor.stop(token, Some(grace_ms)))?;
         self.supervisor.out.bytes.clear(); // These reports were for its own worker.
         self.supervisor.handle_due()
     }
@@ -147,6 +148,7 @@ impl Retired<'_> {
         let unread = runs.iter().filter(|_| self.worker.is_none());
         let (pipes, mut fds): (Vec<_>, Vec<_>) =
             unread.flat_map(|(token, entry)| entry.open_pipes().map(|(pipe, fd)| ((*token, pipe), PollFd::new(fd, PollFlags::IN)))).unzip();
+        fds.extend(self.supervisor.senders.watched());
         fds.extend([PollFd::new(self.child_ends, PollFlags::IN), PollFd::new(&*self.supervisor.keepers, PollFlags::IN)]);
         fds.push(match &self.worker {
             Some(worker) if worker.out.is_empty() => PollFd::new(&worker.link, PollFlags::IN),
@@ -158,6 +160,7 @@ impl Retired<'_> {
             Err(error) => return Err(error.into()),
         }
         let is_ready: Vec<bool> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
+        self.supervisor.senders.hear(&is_ready[pipes.len()..]);
         for ((token, pipe), _) in pipes.into_iter().zip(&is_ready).filter(|(_, is_ready)| **is_ready) {
             self.supervisor.kept.runs.entry(token).and_modify(|entry| entry.read(pipe));
         }

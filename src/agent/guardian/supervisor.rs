@@ -1,15 +1,18 @@
 //! The decisions of the guardian: whether a command may start, which runs end now, and what to report. It reads the clock and sends
 //! signals. `process` reads and writes the connection.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::fs::File;
 use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 
-use rustix::process::{Resource, getrlimit};
-
-use crate::runs::Ending;
+use crate::open_files;
+use crate::runs::{Ending, shares_process};
 use crate::users::Users;
+use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::{Usage, Values};
 use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 
@@ -19,9 +22,10 @@ use super::frames::{self, Outbox, breach};
 use super::handover::KeptOrder;
 use super::kept::{Entry, Kept};
 use super::messages::{End, Enforced, Limit, Order, Refusal, Report, SpawnOrder};
+use super::requests::Senders;
 use super::runs::{Event, Runs};
 use super::spawning::cgroup::{Cgroups, Group};
-use super::spawning::command::{Failure, PreparedCommand, failure};
+use super::spawning::command::{Failure, PreparedCommand, failure, out_of_files};
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::{Scripts, as_user};
 use super::spawning::spawn::{Done, Limits, Started, Starts};
@@ -53,6 +57,7 @@ pub(super) struct Supervisor {
     pub starts: ManuallyDrop<Starts>,
     pub keepers: ManuallyDrop<Keepers>,
     pub runs: Runs,
+    pub senders: Senders,
     pub scripts: Scripts,
     values: ValueFiles,
     leftovers: Leftovers,
@@ -85,6 +90,7 @@ impl Supervisor {
             starts: ManuallyDrop::default(),
             keepers: ManuallyDrop::new(keepers),
             runs: Runs::default(),
+            senders: Senders::default(),
             scripts,
             values,
             leftovers,
@@ -106,6 +112,9 @@ impl Supervisor {
     }
 
     pub fn report(&mut self, report: &Report) -> io::Result<()> {
+        if self.senders.take(report) {
+            return Ok(());
+        }
         self.kept.note(report);
         frames::append(&mut self.out.bytes, report)
     }
@@ -125,8 +134,7 @@ impl Supervisor {
                     }
                     self.kept.insert(&order, run, secrets, pipes);
                 }
-                self.spawn(&order, output)?;
-                return Ok(Next::Spawned);
+                return self.spawn(order, output);
             }
             Order::Stop { token, grace_ms } => self.stop(token, Some(grace_ms))?,
             Order::Kill { token } => self.stop(token, None)?,
@@ -198,7 +206,11 @@ impl Supervisor {
     }
 
     /// Stops a run. Without a grace, kills it.
-    fn stop(&mut self, token: u64, grace_ms: Option<u64>) -> io::Result<()> {
+    pub fn stop(&mut self, token: u64, grace_ms: Option<u64>) -> io::Result<()> {
+        if let Some(sender) = self.senders.of_request(token) {
+            sender.stop(token);
+            return Ok(());
+        }
         match grace_ms {
             // A start that hangs needs no grace.
             _ if self.starts.give_up(token) => self.given_up(token)?,
@@ -209,18 +221,53 @@ impl Supervisor {
     }
 
     /// Checks and starts in one step (PROTOCOL E3).
-    fn spawn(&mut self, order: &SpawnOrder<'_>, output: [OwnedFd; 2]) -> io::Result<()> {
+    fn spawn(&mut self, mut order: Box<SpawnOrder<'_>>, output: [OwnedFd; 2]) -> io::Result<Next> {
         let token = order.token;
-        if let Some(refusal) = self.refusal(order) {
-            return self.report(&Report::Refused { token, refusal });
+        if let Some(refusal) = self.refusal(&order) {
+            return self.report(&Report::Refused { token, refusal }).map(|()| Next::Continue);
         }
-        self.start(order, output).or_else(|failure| self.failed(token, failure))
+        order.not_after_boot_ms = order.not_after_boot_ms.min(self.permit_end_boot_ms).min(self.lease_end_boot_ms);
+        let (started, next) = match shares_process(&order.spec) {
+            true => (self.start_request(order, output), Next::Continue),
+            false => (self.start(&order, None, output), Next::Spawned),
+        };
+        started.or_else(|failure| self.failed(token, failure)).map(|()| next)
     }
 
-    fn start(&mut self, order: &SpawnOrder<'_>, output: [OwnedFd; 2]) -> Result<(), Failure> {
+    /// Hands a request to the sender of its user and top folder (PROTOCOL E7).
+    fn start_request(&mut self, order: Box<SpawnOrder<'_>>, output: [OwnedFd; 2]) -> Result<(), Failure> {
+        let user = self.users.of_job(&order.spec).map_err(|text| Failure::Error { errno: libc::EPERM, text })?;
+        let owner = (user.map(|user| user.name.clone()), top_of(&order.spec.name).to_owned());
+        let sender = match self.senders.of_owner(&owner) {
+            Some(sender) => sender,
+            None => {
+                let token = self.senders.new_token();
+                let link = self.start_sender(token, &order)?;
+                self.senders.insert(owner, token, link)
+            }
+        };
+        sender.add(order, output).map_err(|error| failure(error, "its request"))
+    }
+
+    /// Returns the connection to the new process. It gets the user of its first request, and none of its variables.
+    fn start_sender(&mut self, token: u64, first: &SpawnOrder<'_>) -> Result<OwnedFd, Failure> {
+        let open = || {
+            let (link, input) = UnixStream::pair()?;
+            input.set_nonblocking(true)?;
+            let null = OwnedFd::from(File::options().write(true).open("/dev/null")?);
+            Ok((link.into(), input.into(), [null.try_clone()?, null]))
+        };
+        let (link, input, output) = open().map_err(|error| failure(error, "the process for requests"))?;
+        check_room(&link)?;
+        let spec = Cow::Borrowed(&*first.spec);
+        let order = SpawnOrder { token, spec, env: Vec::new(), kill_on_lease_end: false, keep: None, has_values: false, ..*first };
+        self.start(&order, Some(input), output).map(|()| link)
+    }
+
+    fn start(&mut self, order: &SpawnOrder<'_>, input: Option<OwnedFd>, output: [OwnedFd; 2]) -> Result<(), Failure> {
         let (token, job) = (order.token, &order.spec);
-        let deadline_boot_ms = order.not_after_boot_ms.min(self.permit_end_boot_ms).min(self.lease_end_boot_ms);
         let mut command = PreparedCommand::new(order, &self.users, |program, text| self.scripts.plan(token, program, text))?;
+        command.stdin = input.or(command.stdin);
         if order.has_values {
             let plan = self.values.plan(order, self.users.of_job(job).ok().flatten().as_deref(), &self.scripts);
             command.values = Some(plan.map_err(|error| failure(error, "the file for its values"))?);
@@ -231,7 +278,7 @@ impl Supervisor {
         let reserved_bytes = if job.http.is_some() { chrono_flow_platform::os::memory::RESERVED_BYTES } else { 0 };
         let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory).map(|bytes| bytes.saturating_add(reserved_bytes));
         let limits = Limits { entrance: group.as_ref().map(|group| &group.entrance), data_max_bytes };
-        let keeper = self.starts.start(token, command, output, &limits, deadline_boot_ms, |plan| self.keepers.order(plan));
+        let keeper = self.starts.start(token, command, output, &limits, order.not_after_boot_ms, |plan| self.keepers.order(plan));
         self.groups.extend(group.map(|group| (token, group)));
         let keeper = keeper?;
         self.scripts.keep(token, keeper);
@@ -255,7 +302,7 @@ impl Supervisor {
         }
     }
 
-    /// Reports everything that has happened: first to starts, then to runs.
+    /// Reports everything that has happened: first to starts, then to runs, then to requests.
     pub fn settle(&mut self) -> io::Result<()> {
         let mut events = self.runs.take_events();
         for Done { token, is_given_up, outcome } in self.starts.take_done() {
@@ -288,7 +335,19 @@ impl Supervisor {
             }
             self.report(&Report::GroupGone { token, usage })?;
         }
-        events.into_iter().try_for_each(|(token, event)| self.report_event(token, event))
+        events.into_iter().try_for_each(|(token, event)| self.report_event(token, event))?;
+        self.settle_requests()
+    }
+
+    fn settle_requests(&mut self) -> io::Result<()> {
+        self.senders.take_ending().into_iter().try_for_each(|token| self.stop(token, None))?;
+        for report in self.senders.exchange() {
+            if let Report::GroupGone { token, .. } = report {
+                self.ended.insert(token);
+            }
+            self.report(&report)?;
+        }
+        Ok(())
     }
 
     fn started(&mut self, token: u64, Started { pid, start_time_ticks, at }: Started) -> io::Result<()> {
@@ -323,7 +382,7 @@ impl Supervisor {
         if self.revoked.contains(order.token) {
             return Some(Refusal::Revoked);
         }
-        if self.runs.contains(order.token) || self.ended.contains(order.token) {
+        if self.is_used(order.token) {
             return Some(Refusal::TokenInUse);
         }
         let now = boottime_ms();
@@ -333,12 +392,16 @@ impl Supervisor {
         (now > self.permit_end_boot_ms || now > self.lease_end_boot_ms).then_some(Refusal::PermitOver)
     }
 
+    fn is_used(&self, token: u64) -> bool {
+        self.runs.contains(token) || self.senders.has_request(token) || self.ended.contains(token)
+    }
+
     fn revoke(&mut self, token: u64) -> io::Result<()> {
         let is_given_up = self.starts.give_up(token);
         if is_given_up {
             self.given_up(token)?;
         }
-        let prevented = is_given_up || !self.runs.contains(token) && !self.ended.contains(token);
+        let prevented = is_given_up || self.senders.of_request(token).is_some_and(|sender| sender.give_up(token)) || !self.is_used(token);
         if prevented {
             self.revoked.insert(token);
         }
@@ -384,7 +447,9 @@ impl Supervisor {
             self.is_lease_end_handled = true;
             self.kept.runs.values_mut().filter(|entry| entry.ends_with_lease).for_each(|entry| entry.stopping(Ending::LeaseOver));
             self.runs.stop_marked(&self.keepers, now);
+            self.senders.stop_marked(now);
         }
+        self.senders.check(now);
         self.runs.look(&self.keepers, now);
         self.settle()?;
         // After `settle`, which forgets the runs whose keepers are free for others.
@@ -396,7 +461,9 @@ impl Supervisor {
     pub fn next_due_boot_ms(&self) -> Option<u64> {
         // The lease includes its last millisecond.
         let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));
-        [lease, self.runs.next_due_boot_ms(), self.values.next_due_boot_ms(), self.victims.next_due_boot_ms()].into_iter().flatten().min()
+        let Supervisor { runs, senders, values, victims, .. } = self;
+        let all = [lease, runs.next_due_boot_ms(), senders.next_due_boot_ms(), values.next_due_boot_ms(), victims.next_due_boot_ms()];
+        all.into_iter().flatten().min()
     }
 
     fn gone(&mut self, token: u64, usage: Option<Usage>) -> io::Result<()> {
@@ -411,12 +478,11 @@ impl Supervisor {
 
 /// Fails if too few descriptors are left. Linux gives a new one the lowest free number, so all below `newest` were in use.
 fn check_room(newest: &OwnedFd) -> Result<(), Failure> {
-    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let limit = open_files::limit();
     if u64::from(newest.as_raw_fd().unsigned_abs()) < limit - FREE_FDS_MIN.min(limit / 2) {
         return Ok(());
     }
-    let text = format!("too many commands run for the limit of {limit} open files. Raise it (`ulimit -n`), or lower --slots");
-    Err(Failure::Error { errno: libc::EMFILE, text })
+    Err(out_of_files(limit))
 }
 
 impl From<Failure> for Refusal {

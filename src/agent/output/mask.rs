@@ -82,6 +82,9 @@ impl Mask {
     fn take(&mut self, stream: Stream, is_end: bool) -> Vec<u8> {
         let secrets = self.secrets.get().map_or(&[][..], Vec::as_slice);
         let held = &mut self.state.held[index(stream)];
+        if secrets.is_empty() {
+            return std::mem::take(held);
+        }
         let (mut shown, mut at) = (Vec::with_capacity(held.len()), 0);
         if self.state.is_after_gap[index(stream)] {
             let ends = secrets.iter().flat_map(|secret| (0..secret.len()).map(|cut| &secret[cut..]));

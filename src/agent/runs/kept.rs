@@ -88,7 +88,8 @@ impl Runs {
         self.journal(accepted(epoch, &launch));
         self.journal(Record::Starting { run });
         self.tokens.insert(token, run);
-        let live = Live { is_kept: true, ..Live::new(token, Waiting { launch: launch.clone(), start_at_us: 0, arrival: 0 }) };
+        let waited = Waiting { launch: launch.clone(), start_at_us: 0, arrival: 0 };
+        let live = Live { is_kept: true, is_shared_request: job.is_request, ..Live::new(token, waited) };
         self.held.insert(run, Held { epoch, phase: Phase::Live(Box::new(live)) });
         self.unconfirmed.insert(run);
         (token, launch)

@@ -9,6 +9,7 @@
 //!   report until it is acknowledged. The run stays in the table until the database has it (E4).
 //! - A process that can't be killed uses no slot. It keeps its run open until `lost_after_s` has passed, or the worker stops (`remains`).
 //! - A working directory that does not respond uses one slot, no matter how many runs need it (`queue`).
+//! - An HTTP request that waits for its server uses no slot (`requests`).
 //! - When the lease lapses, runs that have not started are dropped first. Running ones move to the next session (C1).
 //! - The table has at most `Limits::held_max` runs. Further stages are declined.
 //!
@@ -26,6 +27,7 @@ mod orders;
 mod progress;
 mod queue;
 mod remains;
+mod requests;
 mod sessions;
 #[cfg(test)]
 mod tests;
@@ -43,6 +45,8 @@ pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, L
 pub use kept::{KeptEvent, KeptJob};
 use queue::Queue;
 use remains::Remains;
+use requests::Slot;
+pub(crate) use requests::{SILENCE_SIGNAL, shares_process};
 pub use sessions::Claims;
 use tombstones::{Grave, Tombstones};
 
@@ -113,6 +117,9 @@ pub struct Runs {
     closed: BTreeSet<(u64, RunId)>,
     tombstones: Tombstones,
     slots_taken: u32,
+    /// The number of requests that wait without a slot, and its limit.
+    spared: u32,
+    spared_max: u32,
     unreported: u32,
     next_token: Token,
     next_arrival: u64,
@@ -139,6 +146,8 @@ enum Timer {
     Linger,
     /// The wait for processes that can't be killed is over.
     Abandon,
+    /// A request frees its slot.
+    Slot,
 }
 
 struct Held {
@@ -167,6 +176,9 @@ struct Live {
     waited: Waiting,
     /// An earlier guardian has the processes.
     is_kept: bool,
+    /// Also true for a kept request with its own process, because its guardian does not say which it has.
+    is_shared_request: bool,
+    slot: Slot,
     process: Option<Process>,
     /// Set while the start hangs.
     hang: Option<Hang>,
@@ -224,6 +236,8 @@ impl Runs {
             closed: BTreeSet::new(),
             tombstones: Tombstones::default(),
             slots_taken: 0,
+            spared: 0,
+            spared_max: 0,
             unreported: 0,
             next_token: 1,
             next_arrival: 0,

@@ -6,6 +6,7 @@ use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Usage, Values};
 
+use super::requests::{SLOT_US, Slot, error_of_death, shares_process};
 use super::{
     Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
     SpawnFailure, Timer, Token,
@@ -39,7 +40,7 @@ impl Runs {
     fn start_due(&mut self, now: Now) {
         while self.may_start() && now.boot_us < self.permit_end_us {
             let holders = self.tokens.values().filter_map(|run| match &self.held.get(run)?.phase {
-                Phase::Live(live) => Some(live.waited.place().team),
+                Phase::Live(live) if live.slot != Slot::Spared => Some(live.waited.place().team),
                 _ => None,
             });
             let Some(place) = self.queue.next(now.boot_us, holders) else { return };
@@ -74,6 +75,7 @@ impl Runs {
             }
             Timer::Linger => self.actions.push(Action::CloseOutput { token }),
             Timer::Abandon => self.abandon(now, token),
+            Timer::Slot => self.slot_due(now, token),
         }
     }
 
@@ -122,6 +124,7 @@ impl Runs {
         let stop = live.ending.map(|why| (launch.spec.kill_grace_ms(), why));
         self.queue.has_tried(token, launch.spec.working_dir.as_deref(), true);
         self.set_time_out(token, now);
+        self.limit_slot(token, now.boot_us + SLOT_US);
         self.journal(process.record(run));
         self.actions.push(Action::ReportStarted { run, epoch, at });
         if let Some((grace_ms, why)) = stop {
@@ -238,7 +241,7 @@ impl Runs {
         }
         match abandon_at_us {
             Some(due) => _ = self.timers.remove(&(due, token, Timer::Abandon)),
-            None => self.slots_taken -= 1,
+            None => self.free_slot(token),
         }
         self.drop_time_out(token);
         self.end_if_over(token);
@@ -293,7 +296,8 @@ impl Runs {
             Ok(values) => (state, reason, values.unwrap_or_default(), None),
             Err(refusal) => (RunState::Failed, None, Values::new(), Some(refusal)),
         };
-        let cause = ending.and_then(Ending::error).or(exceeded).or(refusal).or(captured.error);
+        let death = signal.filter(|_| live.is_shared_request && ending.is_none()).map(error_of_death);
+        let cause = ending.and_then(Ending::error).or(exceeded).or(death).or(refusal).or(captured.error);
         let errors: Vec<String> = cause.into_iter().chain(live.remains.text(ending.is_some())).collect();
         let error = (!errors.is_empty()).then(|| errors.join("; "));
         self.tokens.remove(&token);
@@ -410,7 +414,7 @@ impl Runs {
         let until_us = now.boot_us.saturating_add(i64::from(launch.spec.lost_after_s) * 1_000_000);
         let why = format!("the worker can't kill {processes}");
         live.remains.unkillable = Some((processes, until_us));
-        self.slots_taken -= 1;
+        self.free_slot(token);
         self.timers.insert((until_us, token, Timer::Abandon));
         self.actions.push(Action::ReportStuck { launch, epoch, started_at, why });
         if self.drain != Drain::No {
@@ -434,6 +438,8 @@ impl Live {
             token,
             is_in_flow: waited.launch.flow().is_some(),
             written: None,
+            is_shared_request: shares_process(&waited.launch.spec),
+            slot: Slot::Taken,
             waited,
             is_kept: false,
             process: None,

@@ -3,6 +3,7 @@
 mod frozen;
 mod hanging;
 mod remains;
+mod requests;
 mod turns;
 
 use uuid::Uuid;

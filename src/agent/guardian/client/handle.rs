@@ -18,6 +18,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use crate::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
 use crate::guardian::handover::KeptOrder;
 use crate::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
+use crate::runs::shares_process;
 use chrono_flow_model::{JobSpec, RunId, Usage, Values};
 use chrono_flow_platform::os::clock::Moment;
 use chrono_flow_platform::os::lock::Locked;
@@ -379,7 +380,12 @@ impl GuardianLink {
         frames::append(&mut state.out.bytes, &order).map_err(|_| SpawnError::TooLarge)?;
         state.out.fds.extend([spawn.stdout, spawn.stderr].into_iter().chain(pipes.into_iter().flatten()));
         state.spawns.insert(spawn.token, PendingSpawn { answer, turn: Some(turn) });
-        self.send(state);
+        if shares_process(&spawn.spec) {
+            // A request costs less than waking two processes, so all those of one turn go together.
+            self.wake.notify_one();
+        } else {
+            self.send(state);
+        }
         Ok(answered)
     }
 

@@ -1,7 +1,7 @@
 //! Kills runs that remain after a guardian and its keepers were killed. They then belong to init, and nothing supervises them. The journal
 //! has the ids of their main processes. Also finds the processes that an earlier guardian could not kill.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
@@ -42,13 +42,15 @@ pub(crate) struct Leftovers {
     /// The processes that the last guardian could not kill: the id of their main process, their own id, and their start time.
     survivors: Vec<[u64; 3]>,
     is_impatient: bool,
+    /// By id and start time. Thousands of requests may name one process.
+    results: HashMap<(u32, u64), Leftover>,
 }
 
 impl Leftovers {
     /// Reads the notes of the last guardian in its lock file.
     pub fn of(notes: &str) -> Leftovers {
         let numbers = |line: &str| line.split(' ').map(|number| number.parse().ok()).collect::<Option<Vec<u64>>>()?.try_into().ok();
-        Leftovers { survivors: notes.lines().filter_map(numbers).collect(), is_impatient: false }
+        Leftovers { survivors: notes.lines().filter_map(numbers).collect(), ..Leftovers::default() }
     }
 
     /// A line for the lock file, about a process that can't be killed.
@@ -58,6 +60,13 @@ impl Leftovers {
 
     /// Like [`kill_leftover`], but kills only processes of users for which `is_allowed` is true.
     pub fn kill(&mut self, pid: u32, start_time_ticks: u64, is_allowed: impl Fn(u32) -> bool) -> Leftover {
+        let known = self.results.get(&(pid, start_time_ticks)).copied();
+        let result = known.unwrap_or_else(|| self.kill_anew(pid, start_time_ticks, is_allowed));
+        self.results.insert((pid, start_time_ticks), result);
+        result
+    }
+
+    fn kill_anew(&mut self, pid: u32, start_time_ticks: u64, is_allowed: impl Fn(u32) -> bool) -> Leftover {
         let Some(group) = i32::try_from(pid).ok().filter(|group| *group > 1) else { return Leftover::Gone };
         let noted = self.survivors.iter().filter(|[main, _, since]| *main == u64::from(pid) && *since >= start_time_ticks);
         let is_alive = |process: &Process, since: u64| !process.is_dead && process.start_time_ticks == since;

@@ -7,8 +7,10 @@ use std::rc::Rc;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
+use crate::guardian::SENDER_SUBCOMMAND;
 use crate::guardian::messages::SpawnOrder;
 use crate::http_request;
+use crate::runs::shares_process;
 use crate::users::{User, Users};
 use chrono_flow_model::{Action, JobSpec};
 
@@ -37,6 +39,12 @@ pub(crate) enum Failure {
 /// A start that failed at `what`.
 pub fn failure(error: io::Error, what: &str) -> Failure {
     Failure::Error { errno: error.raw_os_error().unwrap_or(libc::EINVAL), text: format!("{what}: {error}") }
+}
+
+/// A start for which too few descriptors are left.
+pub fn out_of_files(limit: u64) -> Failure {
+    let text = format!("too many commands run for the limit of {limit} open files. Raise it (`ulimit -n`), or lower --slots");
+    Failure::Error { errno: libc::EMFILE, text }
 }
 
 /// A command that is ready for execve(2).
@@ -80,11 +88,11 @@ impl PreparedCommand {
                 }
             },
             Some(Action::Exec(words)) => PreparedCommand::found(words, path)?,
+            Some(Action::Http(_)) if shares_process(spec) => PreparedCommand::of_this_program(SENDER_SUBCOMMAND)?,
             Some(Action::Http(http)) => {
                 let request = http_request::encode(http, spec.max_output_bytes);
-                let arguments = vec![c"chrono-flow".to_owned(), c_string(http_request::SUBCOMMAND, "the subcommand")?];
                 let stdin = Some(file(c"request", &request)?);
-                PreparedCommand { stdin, ..PreparedCommand::of(vec![THIS_PROGRAM.to_owned()], arguments) }
+                PreparedCommand { stdin, ..PreparedCommand::of_this_program(http_request::SUBCOMMAND)? }
             }
             None => return Err(invalid("the job has no command".into())),
         };
@@ -115,6 +123,10 @@ impl PreparedCommand {
             script: None,
             values: None,
         }
+    }
+
+    fn of_this_program(subcommand: &str) -> Result<PreparedCommand, Failure> {
+        Ok(PreparedCommand::of(vec![THIS_PROGRAM.to_owned()], vec![c"chrono-flow".to_owned(), c_string(subcommand, "the subcommand")?]))
     }
 
     /// A program with its arguments. If its name has no slash, it is searched in `path`, as in a shell.
