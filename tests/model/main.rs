@@ -20,6 +20,7 @@
 //! | `occurrences` | K: the result of one due time, health, messages, repairs and `needs` |
 //! | `sharing` | L1 to L3: a policy that is set during a plan, and turns at a full worker |
 //! | `secrets` | L4: a stored secret, while its job moves and the cluster secret is replaced |
+//! | `timers` | M: a timer that is changed while it starts, and a queue whose job is paused, edited and deleted |
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
 //! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
@@ -50,3 +51,4 @@ mod secrets;
 mod sharing;
 mod start_time;
 mod taking_back;
+mod timers;
