@@ -200,7 +200,19 @@ impl HttpConfig {
         }
         http::site(self.settings.public_url.as_deref())?;
         self.validate_oidc()?;
+        self.validate_hooks()?;
         address("http-listen", &self.listen, 0)
+    }
+
+    fn validate_hooks(&self) -> Checked {
+        match (&self.settings.hooks_listen, &self.settings.hooks_url) {
+            (None, None) => Ok(()),
+            (None, Some(_)) => Err("--hooks-url needs --hooks-listen. Without that, the URLs of hooks begin with --public-url".into()),
+            (_, Some(url)) if !is_address(url) => {
+                Err(format!("--hooks-url is `{url}`; it must be a URL such as https://hooks.example.com"))
+            }
+            (Some(listen), _) => address("hooks-listen", listen, 0),
+        }
     }
 
     fn validate_oidc(&self) -> Checked {

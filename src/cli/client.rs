@@ -10,9 +10,9 @@ use clap::{Parser, Subcommand};
 use chrono_flow_client::cli::JOB_HELP;
 pub use chrono_flow_client::cli::{
     AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, Check, ClientOptions,
-    ClusterCommand, FlowCommand, FolderCommand, Format, ImportCommand, ImportFrom, JobBackfill, JobCommand, JobFields, JobHistory, JobList,
-    JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, SecretCommand, ServiceCommand,
-    Shell, StreamName, TOKEN_VARIABLE, TargetCommand, TokenCommand, WorkerCommand,
+    ClusterCommand, FlowCommand, FolderCommand, Format, HookCommand, HookSet, ImportCommand, ImportFrom, JobBackfill, JobCommand,
+    JobFields, JobHistory, JobList, JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays,
+    SecretCommand, ServiceCommand, Shell, StreamName, TOKEN_VARIABLE, TargetCommand, TimerCommand, TokenCommand, WorkerCommand,
 };
 
 pub use super::restore::Restore;
@@ -69,9 +69,15 @@ pub enum ClientCommand {
     /// Manage locks: limits that several jobs share.
     #[command(subcommand, after_help = EXIT_CODES)]
     Lock(LockCommand),
+    /// Manage timers: single later runs of a job.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Timer(TimerCommand),
     /// Manage secrets: passwords and keys that the cluster stores for jobs.
     #[command(subcommand, after_help = EXIT_CODES)]
     Secret(SecretCommand),
+    /// Manage hooks: URLs at which other services, such as GitHub, start a job.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Hook(HookCommand),
     /// Manage calendars: working days, holidays and windows.
     #[command(subcommand, after_help = EXIT_CODES)]
     Calendar(CalendarCommand),

@@ -199,6 +199,14 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_PUBLIC_URL", value_name = "URL")]
     pub(super) public_url: Option<String>,
 
+    /// A second address that serves only the calls to hooks, so that the API can stay private. It uses TLS if the API does.
+    #[arg(long, env = "CHRONO_FLOW_HOOKS_LISTEN", value_name = "HOST:PORT")]
+    pub(super) hooks_listen: Option<String>,
+
+    /// The URL at which senders reach --hooks-listen, such as https://hooks.example.com. The URLs of hooks begin with it.
+    #[arg(long, env = "CHRONO_FLOW_HOOKS_URL", value_name = "URL")]
+    pub(super) hooks_url: Option<String>,
+
     /// Allow notifications to private addresses, and to this machine. By default they are refused, so that nobody can use a notification
     /// target to reach internal services.
     #[arg(long, env = "CHRONO_FLOW_PRIVATE_TARGETS", value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, default_missing_value = "true")]

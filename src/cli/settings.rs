@@ -165,6 +165,8 @@ impl Flags {
             settings: http::Settings {
                 allowed_hosts: hosts.map(str::to_owned).collect(),
                 public_url: self.public_url(),
+                hooks_listen: self.hooks_listen.clone(),
+                hooks_url: self.hooks_url.clone(),
                 time_zone: self.default_time_zone.clone().unwrap_or_else(|| "UTC".into()),
                 is_open: self.http_open,
                 oidc: oidc::Settings {
@@ -248,7 +250,7 @@ impl Flags {
         ]
     }
 
-    fn of_engine(&self) -> [(&'static str, bool); 28] {
+    fn of_engine(&self) -> [(&'static str, bool); 30] {
         [
             ("http-listen", self.http_listen.is_some()),
             ("http-cert-file", self.http_cert_file.is_some()),
@@ -276,6 +278,8 @@ impl Flags {
             ("max-unrecorded", self.max_unrecorded.is_some()),
             ("max-jobs-mib", self.max_jobs_mib.is_some()),
             ("public-url", self.public_url.is_some()),
+            ("hooks-listen", self.hooks_listen.is_some()),
+            ("hooks-url", self.hooks_url.is_some()),
             ("private-targets", self.private_targets.is_some()),
             ("traces-url", self.traces_url.is_some()),
         ]

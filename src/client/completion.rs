@@ -13,6 +13,7 @@ use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::secrets::SecretInfo;
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
+use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::text::is_deceptive;
 use chrono_flow_model::text::shell::is_plain;
@@ -63,6 +64,7 @@ const LISTS: &[(&str, &str, Names)] = &[
     ("JOB", "/jobs?limit=200", JOB_NAMES),
     ("RUN", "/jobs?limit=200", JOB_NAMES),
     ("FOLDER", "/folders", |list| Ok(list.read::<Vec<FolderSummary>>()?.into_iter().map(|folder| folder.path).collect())),
+    ("HOOK", "/hooks", |list| Ok(list.read::<Vec<HookInfo>>()?.into_iter().map(|hook| hook.name).collect())),
     ("SECRET", "/secrets", |list| Ok(list.read::<Vec<SecretInfo>>()?.into_iter().map(|secret| secret.path).collect())),
     ("LOCK", "/locks", |list| Ok(list.read::<Vec<LockInfo>>()?.into_iter().map(|lock| lock.name).collect())),
     ("CALENDAR", "/calendars", |list| Ok(list.read::<Vec<CalendarView>>()?.into_iter().map(|calendar| calendar.name).collect())),

@@ -9,13 +9,14 @@
 //! - `run_loop` is the loop, and starts the other tasks. `turns` has its handlers, and `orders` brings their results to the workers.
 //! - `requests` serves the API and the workers. `recorder` copies the ledger into the database. `monitor` watches the cluster.
 //! - `backfills` releases their instants. `secrets` seals and lists stored secrets.
-//! - `notify` sends notifications and traces.
+//! - `notify` sends notifications and traces. `hooks` receives the calls of other services.
 //! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
 //! - `occurrences` reads the work of each due time from the ledger and the history.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 mod backfills;
+mod hooks;
 mod monitor;
 pub mod notify;
 mod occurrences;

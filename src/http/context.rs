@@ -21,7 +21,7 @@ use super::limits::connections::Places;
 use super::limits::patches::PatchTurns;
 use super::message::job_json::Reading;
 use super::settings::Settings;
-use super::site::Site;
+use super::site::{HookSite, Site};
 
 /// A server sends at most this many backups at once. Each keeps a snapshot of the database open.
 const BACKUPS_MAX: usize = 2;
@@ -48,6 +48,7 @@ pub struct ServerState {
     pub recent_forms: RecentForms,
     pub settings: Settings,
     pub site: Site,
+    pub hooks: HookSite,
     pub providers: Providers,
     /// The server can't be reached from other machines.
     pub is_loopback_only: bool,
@@ -64,7 +65,14 @@ pub struct ServerState {
 }
 
 impl Context {
-    pub fn new(engine: EngineGuard, settings: Settings, site: Site, is_loopback_only: bool, stopping: CancellationToken) -> Context {
+    pub fn new(
+        engine: EngineGuard,
+        settings: Settings,
+        site: Site,
+        hooks: HookSite,
+        is_loopback_only: bool,
+        stopping: CancellationToken,
+    ) -> Context {
         let places = Places::new(settings.connections_max);
         let followers = Arc::new(Semaphore::new(settings.followers_max));
         let (bodies, answers) = (Budget::new(settings.bodies_bytes_max), Budget::new(settings.answers_bytes_max));
@@ -73,6 +81,7 @@ impl Context {
             providers: Providers::new(settings.oidc.clone()),
             settings,
             site,
+            hooks,
             is_loopback_only,
             places,
             patches: PatchTurns::default(),

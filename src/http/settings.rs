@@ -36,6 +36,9 @@ pub struct Settings {
     pub allowed_hosts: Vec<String>,
     /// The URL at which people reach the server through a reverse proxy. Its host is allowed, and it may have a path.
     pub public_url: Option<String>,
+    /// A second address, which serves only the calls to hooks, and the URL at which senders reach it.
+    pub hooks_listen: Option<String>,
+    pub hooks_url: Option<String>,
     /// The time zone of jobs that don't name one.
     pub time_zone: String,
     /// Everybody who can reach the server may do everything.
@@ -59,6 +62,8 @@ impl Default for Settings {
             follow_comment_ms: FOLLOW_COMMENT_MS_DEFAULT,
             allowed_hosts: Vec::new(),
             public_url: None,
+            hooks_listen: None,
+            hooks_url: None,
             time_zone: "UTC".into(),
             is_open: false,
             oidc: oidc::Settings::default(),

@@ -4,6 +4,8 @@
 
 use url::Url;
 
+use chrono_flow_api::views::escape::encode;
+
 /// The parts of the public URL. All are empty if there is none.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct Site {
@@ -32,6 +34,34 @@ impl Site {
     /// The address for clients, from one that begins at the root of this server.
     pub fn outer(&self, address: &str) -> String {
         format!("{}{address}", self.prefix)
+    }
+}
+
+/// The place at which senders reach the hooks.
+#[derive(Clone)]
+pub struct HookSite {
+    /// From a flag. Without it, the host is the one at which the reader has reached the API.
+    pub url: Option<String>,
+    pub scheme: &'static str,
+    /// That of `--hooks-listen`.
+    pub listener: Option<core::net::SocketAddr>,
+    /// This is that listener, so it serves nothing else.
+    pub is_alone: bool,
+}
+
+impl HookSite {
+    /// `host` may have a port.
+    pub fn url(&self, host: &str, hook: &str) -> String {
+        let base = match (&self.url, self.listener) {
+            (Some(url), _) => url.trim_end_matches('/').to_owned(),
+            (None, None) => format!("{}://{host}", self.scheme),
+            (None, Some(address)) if address.ip().is_unspecified() => {
+                let name = host.rsplit_once(':').filter(|_| !host.ends_with(']')).map_or(host, |(name, _)| name);
+                format!("{}://{name}:{}", self.scheme, address.port())
+            }
+            (None, Some(address)) => format!("{}://{address}", self.scheme),
+        };
+        format!("{base}/hooks/{}", Vec::from_iter(hook.split('/').map(|part| encode(part).to_string())).join("/"))
     }
 }
 

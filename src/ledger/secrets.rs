@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::ordmap::DiffItem;
 
 use chrono_flow_model::secrets::{SecretSource, join_sources, named_by, places};
-use chrono_flow_model::settings::SECRET;
+use chrono_flow_model::settings::{SECRET, sealed_at};
 use chrono_flow_model::{JobSpec, RunId};
 
 use super::command::{Reply, SecretCommand};
@@ -44,20 +44,20 @@ impl Ledger {
         named_by(&job.unpack().spec).iter().filter_map(|name| self.nearest_secret(job.head().name, name)).collect()
     }
 
-    /// The paths that differ from those in an earlier `all_settings`.
+    /// The paths that differ from those in an earlier `all_settings`. They include the keys of hooks.
     #[doc(hidden)]
     pub fn secrets_changed_since<'a>(&'a self, earlier: &'a SettingsMap) -> impl Iterator<Item = &'a str> {
         earlier.diff(&self.settings).filter_map(|change| {
             let (DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }) = change;
-            (*key.0 == *SECRET.name).then_some(&*key.1)
+            (*key.0 == *sealed_at(&key.1).name).then_some(&*key.1)
         })
     }
 
     pub(super) fn apply_secret(&mut self, index: u64, command: SecretCommand) -> Reply {
         match command {
             SecretCommand::Reseal { path, salt, text } => {
-                if self.value(SECRET, &path).is_some_and(|stored| stored.salt == salt) {
-                    self.store(SECRET.name, &path, Some(text.into()));
+                if self.value(sealed_at(&path), &path).is_some_and(|stored| stored.salt == salt) {
+                    self.store(sealed_at(&path).name, &path, Some(text.into()));
                 }
             }
             SecretCommand::Used(runs) => runs.iter().for_each(|(run, sources)| self.note_sources(index, *run, sources)),

@@ -137,19 +137,23 @@ pub enum ApiTls {
 
 /// Decides how the API is protected. Fails if it may not listen on this address with these settings, and says what is missing.
 pub fn api_tls(config: &HttpConfig, has_secret: bool) -> Result<ApiTls> {
-    let is_loopback = || config.listen.to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|address| address.ip().is_loopback()));
+    const NEEDS_TLS: &str =
+        "which needs TLS, because it is not loopback. Set --http-cert-file and --http-key-file, or --http-insecure if a proxy does TLS";
+    let is_loopback =
+        |listen: &str| listen.to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|address| address.ip().is_loopback()));
     if config.tls.cert_file.is_some() {
         Ok(ApiTls::Files)
-    } else if config.tls.is_insecure || is_loopback() {
+    } else if config.tls.is_insecure {
+        Ok(ApiTls::Plain)
+    } else if is_loopback(&config.listen) {
+        if let Some(listen) = config.settings.hooks_listen.as_ref().filter(|listen| !is_loopback(listen)) {
+            bail!("--hooks-listen is {listen}, {NEEDS_TLS}");
+        }
         Ok(ApiTls::Plain)
     } else if has_secret {
         Ok(ApiTls::Authority)
     } else {
-        bail!(
-            "--http-listen is {}, which needs TLS, because it is not loopback. Set --http-cert-file and --http-key-file, or \
-             --http-insecure if a proxy does TLS",
-            config.listen
-        )
+        bail!("--http-listen is {}, {NEEDS_TLS}", config.listen)
     }
 }
 

@@ -50,6 +50,7 @@ const PAGES: &[(&str, &str, Permit)] = &[
 const SETTINGS: &[(&str, &str, Permit)] = &[
     ("targets", "Notifications", Permit::Manage),
     ("secrets", "Secrets", Permit::Edit),
+    ("hooks", "Hooks", Permit::Edit),
     ("access", "Access", Permit::Administer),
     ("tokens", "Tokens", Permit::Manage),
     ("audit", "Audit", Permit::Manage),

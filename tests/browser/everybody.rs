@@ -59,6 +59,9 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     eventually("one is skipped", || api.runs().into_iter().find(|run| run.state == "skipped"));
     let running = eventually("one runs", || api.runs().into_iter().find(|run| run.state == "running"));
     api.patch(&failing, json!({"command": "echo 'Nothing to do'; exit 2", "schedule": "*/5 * * * *"}));
+    api.create_manual("etl/deploy", "true");
+    api.call("PUT", "/hooks/etl/push", &[], Some(r#"{"job": "etl/deploy", "when": {"/ref": "refs/heads/main"}}"#)).expect(201);
+    api.call("POST", "/hooks/etl/push", &[], None).expect(401);
     api.call("PUT", "/secrets/etl/db", &[], Some(r#"{"value": "correct-horse"}"#)).expect(201);
     api.call("PUT", "/locks/warehouse", &[], Some("{}")).expect(201);
     let root = api.create_manual("etl/extract", "true");
@@ -71,6 +74,17 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     let fan_out = eventually("it fans out", || api.runs_of(&load).into_iter().find(|run| run.trigger == "after"));
     api.call("PATCH", "/folders/shop", &[], Some(r#"{"policy": {"runs_max": 20, "jobs_max": 3}}"#)).expect(200);
     api.call("PATCH", "/folders/shop%2Fnew", &[], Some(r#"{"policy": {"workers": {"team": "shop"}, "priority_max": 0}}"#)).expect(200);
+    let timed =
+        api.create(json!({"name": "web/remind", "command": "false", "parameters": {"ORDER": {"type": "integer", "required": true}}}));
+    let set_timer = |key: &str, at: &str| {
+        let timer = json!({"at": at, "parameters": {"ORDER": 4711}}).to_string();
+        api.call("PUT", &format!("/jobs/{}/timers/{key}", timed["id"]), &[], Some(&timer)).expect(201);
+    };
+    set_timer("order-4710", "now");
+    eventually("the timer fails", || api.runs_of(&timed).into_iter().find(|run| run.state == "failed"));
+    api.patch(&timed, json!({"is_enabled": false}));
+    set_timer("order-4711", "2m ago");
+    set_timer(&"order".repeat(40), "in 3d");
     let night = Night::fails(api);
     vec![
         ("overview", "/ui/".into()),
@@ -84,6 +98,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("folder", "/ui/jobs?folder=shop".into()),
         ("job", "/ui/jobs/1".into()),
         ("definition", "/ui/jobs/1/definition".into()),
+        ("timers", format!("/ui/jobs/{}/timers", timed["id"])),
         ("changes", "/ui/jobs/1/changes".into()),
         ("edit", "/ui/jobs/4/edit".into()),
         ("new", "/ui/new".into()),
@@ -104,6 +119,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("edit-step", format!("/ui/jobs/{}/edit", load["id"])),
         ("flow", format!("/ui/runs/{flow}")),
         ("fan-out", format!("/ui/runs/{}", fan_out.id)),
+        ("hooks", "/ui/hooks".into()),
         ("secrets", "/ui/secrets?saved=etl/db".into()),
         ("locks", "/ui/locks".into()),
         ("lock", "/ui/locks?lock=warehouse".into()),

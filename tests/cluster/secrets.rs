@@ -122,6 +122,7 @@ fn a_secret_survives_a_new_cluster_secret_under_any_leader_a_lost_ledger_and_a_b
     let api = cluster.api_of(1);
     set(&api, "bank/db", 201);
     let job = reader(&api);
+    api.call("PUT", "/hooks/bank/h", &[], Some(&json!({"job": "bank/report", "key": VALUE}).to_string())).expect(201);
     let before = api.get("/secrets").expect(200);
     let lead = |id: u64| {
         eventually("the leader changes", || {
@@ -146,6 +147,8 @@ fn a_secret_survives_a_new_cluster_secret_under_any_leader_a_lost_ledger_and_a_b
     found_anew(&mut cluster, |_| [&shared, &own].into_iter().for_each(|file| fs::write(file, NEW).unwrap()));
     cluster.wait_ready();
     assert_has_value(&api, &start(&api, &job));
+    // The key of a hook is sealed in the same way.
+    cluster.api().call("POST", &format!("/hooks/bank/h?key={VALUE}"), &[], None).expect(202);
 
     let admin = Admin::new(cluster.path(""), &cluster.http_address(1));
     admin.ok("backup file");

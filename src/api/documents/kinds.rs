@@ -15,6 +15,7 @@ use crate::views::jobs::folders::FolderSettings;
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;
 use chrono_flow_model::form::shorten;
+use chrono_flow_model::hooks::{Hook, HookInfo};
 use chrono_flow_model::jobs::{rules, spec};
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
@@ -34,6 +35,7 @@ const ALL: &str = "all";
 const RUNS_SHOWN: usize = 5;
 /// The key of locks.
 pub const LOCK: &str = "lock";
+pub const HOOK: &str = "hook";
 /// The key of calendars, and the field of a job that names one.
 pub const CALENDAR: &str = field!(JobSpec, calendar);
 /// The fields of a job that name other objects.
@@ -199,6 +201,22 @@ fn describe(document: Document) -> Kind {
                 write(&read::<Lock>(fields, Kind::of_key(LOCK).schema())?)
             },
         },
+        Document::Hook => Kind {
+            noun: "hook",
+            turn: JOB.turn + 1,
+            is_in_folders: true,
+            is_setting: false,
+            key: HOOK,
+            listed_as: field!(HookInfo, name),
+            list: "/hooks",
+            item: "/hooks/",
+            given: &fields!(HookInfo, job_id, url, problem, calls),
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Hook>);
+                &SCHEMA
+            },
+            settle: settle_hook,
+        },
         Document::Calendar => Kind {
             noun: "calendar",
             turn: 0,
@@ -242,7 +260,12 @@ impl Kind {
         self.key == "name"
     }
 
-    /// Whether jobs name such objects, and `--prune` deletes them.
+    /// Whether `--prune` deletes such objects beside the jobs.
+    pub fn is_pruned_with_jobs(&self) -> bool {
+        self.is_shared() || self.key == HOOK
+    }
+
+    /// Whether jobs name such objects.
     pub fn is_shared(&self) -> bool {
         [LOCK, CALENDAR].contains(&self.key)
     }
@@ -271,6 +294,9 @@ impl Kind {
             None => Err(format!("the field `{key}` is missing")),
             Some(_) if key == "folder" && fields.contains_key("name") => {
                 Err("a job has no field `folder`. Put the folder into its name: `name: FOLDER/NAME`".to_owned())
+            }
+            Some(_) if key == HOOK && fields.contains_key("name") => {
+                Err("a job has no field `hook`. Write the hook as its own document, with `hook: NAME` and `job: JOB`".to_owned())
             }
             Some(_) if key == LOCK && fields.contains_key("name") => Err("a job has no field `lock`. Write `locks: [NAME]`".to_owned()),
             Some(_)
@@ -357,6 +383,16 @@ fn settle_target(name: &str, mut fields: Map<String, Value>, there: &Value, _: &
     }
     let target: Target = read(fields, Kind::of_key("target").schema())?;
     write(&settings::target(name, target.with_owner_of(serde_json::from_value(there.clone()).ok().as_ref()))?)
+}
+
+fn settle_hook(name: &str, fields: Map<String, Value>, _: &Value, _: &World) -> Result<Value, Wrong> {
+    settings::check_lock_name(name, HOOK)?;
+    if fields.contains_key("key") {
+        return Err(Wrong { path: "key".into(), why: "a document has no `key`. Set it with `chrono-flow hook new-key`".into() });
+    }
+    let hook: Hook = read(fields, Kind::of_key(HOOK).schema())?;
+    hook.check()?;
+    write(&hook)
 }
 
 /// Removes a pause that has ended. A missing policy becomes one without limits, so that a plan shows each limit by itself.

@@ -15,7 +15,7 @@ use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::text::alike::composed;
 
 use super::fields::cut;
-use super::kinds::{AFTER, CALENDAR, Kind, LOCK, LOCKS, NEEDS};
+use super::kinds::{AFTER, CALENDAR, HOOK, Kind, LOCK, LOCKS, NEEDS};
 
 /// The key of a kind, and a name.
 type Name = (&'static str, String);
@@ -66,9 +66,10 @@ pub fn lies_in_any_form(name: &str, folder: &str) -> bool {
     lies_in(&composed(name), &composed(folder))
 }
 
-/// The names in `after` and `needs`.
+/// The names in `after` and `needs`, or the job in the document of a hook.
 pub fn linked_jobs(job: &Map<String, Value>) -> Vec<String> {
-    [names(job.get(AFTER)), names(job.get(NEEDS))].concat()
+    let of_hook = job.get(HOOK).and(job.get("job")).map(text);
+    [names(job.get(AFTER)), names(job.get(NEEDS)), Vec::from_iter(of_hook)].concat()
 }
 
 /// The locks and the calendar of a job: the key of the kind, and the name in Unicode's normal form C.

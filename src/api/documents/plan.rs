@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use crate::views::fields::field;
 use crate::views::summaries::JobSummary;
 use chrono_flow_model::form::shorten;
+use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::input::fields::{self, Relative};
 use chrono_flow_model::input::times::{self, Lasts};
 use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, Place};
@@ -19,7 +20,7 @@ use chrono_flow_model::{AccessRule, Code, Folder, Grant, JobId, JobSpec, Marks, 
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
 use super::fields::{cut, size};
-use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, POLICY, World, Wrong};
+use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, HOOK, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, POLICY, World, Wrong};
 use super::names::{Names, There, lies_in_any_form, linked_jobs};
 
 /// The longest name in a message. Valid names are shorter.
@@ -120,7 +121,7 @@ impl Changes {
             }
         }
         let is_pruned = |name: &str| prune.iter().any(|folder| folder.is_empty() || lies_in_any_form(name, folder));
-        for kind in [Kind::job(), Kind::of_key(LOCK), Kind::of_key(CALENDAR)] {
+        for kind in [Kind::job(), Kind::of_key(LOCK), Kind::of_key(CALENDAR), Kind::of_key(HOOK)] {
             let mut left: Vec<_> = names.left(kind).filter(|(name, _)| is_pruned(name)).collect();
             // Sorted by name, so that the plan is always the same.
             left.sort_by_key(|(name, _)| *name);
@@ -207,10 +208,11 @@ impl Changes {
             changes.retain(|change| !change.is_hidden());
         }
         // The server stores a name as the named object spells it.
+        let is_name = |path: &str| [AFTER, NEEDS, LOCKS, CALENDAR].contains(&path) || (kind.key, path) == (HOOK, "job");
         let normal = |names: &Value| composed(&names.to_string());
-        changes
-            .retain(|change| ![AFTER, NEEDS, LOCKS, CALENDAR].contains(&&*change.path) || normal(&change.before) != normal(&change.after));
-        let is_unchanged = changes.is_empty() && !is_new;
+        changes.retain(|change| !is_name(&change.path) || normal(&change.before) != normal(&change.after));
+        let is_broken = kind.key == HOOK && !there[field!(HookInfo, problem)].is_null();
+        let is_unchanged = changes.is_empty() && !is_new && !is_broken;
         self.unchanged += usize::from(is_unchanged);
         if is_unchanged && there[AFTER][1].is_null() && there[DELETED_LINKS][0].is_null() {
             return;
@@ -237,7 +239,7 @@ impl Changes {
             runs_before: before.map(|before| runs(&before.unwrap_or_else(Value::Object), &self.calendars_before)).unwrap_or_default(),
             runs_after: runs(&whole, &self.calendars_after),
             rank: (0, 0),
-            note: None,
+            note: is_broken.then_some("saved again, because it can start nothing now"),
             effects: Vec::new(),
         });
     }

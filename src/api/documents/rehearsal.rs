@@ -11,7 +11,7 @@ use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
 use chrono_flow_model::{DeliveryState, Grant, Notify, Permit, Permits, Rights, SpecText, Target, TargetKind, limits};
 
-use super::kinds::{AFTER, CALENDAR, LOCK, LOCKS, NEEDS};
+use super::kinds::{AFTER, CALENDAR, HOOK, LOCK, LOCKS, NEEDS};
 use super::names::{There, names};
 use super::plan::{Action, Step};
 use super::settings::RULES_MAX;
@@ -79,11 +79,14 @@ impl Rehearsal {
     fn check_rights(&self, step: &Step) -> Result<(), String> {
         let name = step.name.as_str();
         match step.kind.key {
-            "name" | LOCK | CALENDAR => {
+            "name" | LOCK | CALENDAR | HOOK => {
                 let folder = folders_of(name)
                     .next()
                     .map_or(format!("{} outside of all folders", step.kind.plural()), |path| format!("the folder `{path}`"));
                 self.need(|rights| if step.kind.is_job() { rights.over_job(name) } else { rights.over_name(name) }, Permit::Edit, &folder)?;
+                if let Some(job) = step.fields.get("job").and_then(Value::as_str) {
+                    self.need(|rights| rights.over_job(job), Permit::Start, &format!("the job `{job}`"))?;
+                }
                 self.check_ties(step)
             }
             "folder" if step.policy().is_some() => self.need(Rights::over_all, Permit::Administer, "everything to change `policy`"),
@@ -148,7 +151,7 @@ impl Rehearsal {
         let Some(has) = self.level.filter(|has| *has < chrono_flow_model::level::level_max()) else { return Ok(()) };
         let needs = match step.job() {
             Some(job) => SpecText::of(&job).map_or(1, |text| text.level()).max(if is_path(&job.name) { 1 } else { ODD_NAMES_LEVEL }),
-            None if step.policy().is_some() => chrono_flow_model::level::TEAMS,
+            None if step.policy().is_some() || step.kind.key == HOOK => chrono_flow_model::level::TEAMS,
             None if step.kind.key == LOCK => LOCKS_LEVEL,
             None if step.kind.key == CALENDAR => CALENDARS_LEVEL,
             None if step.fields.contains_key("owner") || step.grants().iter().any(Grant::is_of_teams) => chrono_flow_model::level::TEAMS,

@@ -24,6 +24,7 @@ use super::existing::{add_effects, compare, default_time_zone, look_up, policies
 use super::files;
 use super::send::{self, Hear};
 use super::summary::Summary;
+use super::timers;
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     // The line of progress would overwrite what the user types.
@@ -44,6 +45,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let policies = policies(api, &plan.steps);
     warnings.extend(review::warnings::under_policies(&plan.steps, &policies));
     add_effects(api, &mut plan, screen.now);
+    let refusals = timers::losses(api, &mut plan, command.force)?;
     ties::arrange(&mut plan, &there, documents.broken.is_empty());
     drop(progress);
     let mut told = Summary { unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
@@ -59,7 +61,10 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
         rehearsal.policies = policies;
         let mut rehearsed = Summary { is_dry_run: true, ..told.clone() };
         carry_out(screen, &mut plan, &mut rehearsed, |steps, hear| {
-            (0..).zip(steps).for_each(|(index, step)| hear(index, rehearsal.take(step).map(|()| 0).map_err(Failure::Failed)));
+            for (index, step) in steps.iter().enumerate() {
+                let refusal = step.known_job().and_then(|(job, _)| refusals.get(&job).cloned());
+                hear(index, rehearsal.take(step).map_err(Failure::Failed).and(refusal.map_or(Ok(0), Err)));
+            }
         });
         if command.all_or_nothing && rehearsed.failed > 0 {
             rehearsed.hold_back();
@@ -77,7 +82,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     }
     // The plan comes before the progress. If the reader has closed the pipe, the changes are still made.
     let _ = screen.flush();
-    carry_out(screen, &mut plan, &mut told, |steps, hear| send::turn(api, steps, hear));
+    carry_out(screen, &mut plan, &mut told, |steps, hear| send::turn(api, steps, command.force, hear));
     told.finish(screen, command, has_changes)
 }
 
@@ -89,10 +94,10 @@ fn show(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
     }
 }
 
-/// Keeps the locks and calendars that are not the caller's to prune. Warns if the files have none of a kind that is pruned, because they
-/// may be from the time when only jobs were.
+/// Keeps the locks, calendars and hooks that are not the caller's to prune. Warns if the files have none of a kind that is pruned, because
+/// they may be from the time when only jobs were.
 fn spare_shared(steps: &mut Vec<Step>, documents: &[Document], rights: Option<Rights>) -> Vec<(Place, Warning)> {
-    let is_pruned = |step: &Step| step.action == Action::Delete && step.kind.is_shared();
+    let is_pruned = |step: &Step| step.action == Action::Delete && step.kind.is_pruned_with_jobs();
     // A token that may only read is for finding differences.
     let needed =
         |rights: &Rights| [Permit::Edit, Permit::Operate].into_iter().find(|it| rights.over_any().has(*it)).unwrap_or(Permit::Inspect);

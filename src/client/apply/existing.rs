@@ -42,7 +42,7 @@ pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<Th
     let has_links = documents.iter().any(names_others);
     for kind in existing::kinds() {
         let names = existing::names(documents, kind);
-        let needs_others = is_pruning && (kind.is_job() || kind.is_shared()) || has_links && kind.is_job();
+        let needs_others = is_pruning && (kind.is_job() || kind.is_pruned_with_jobs()) || has_links && kind.is_job();
         if names.is_empty() && !needs_others && !existing::is_named(kind, documents, &there) {
             continue;
         }
@@ -68,9 +68,9 @@ pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<Th
 
 /// Reads all objects of a kind, or those in a folder.
 pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(Value)) -> Result<(), Failure> {
-    if kind.is_shared() {
+    if kind.is_pruned_with_jobs() {
         let things: Vec<Value> = match api.get(kind.list) {
-            // An older server has no locks or calendars.
+            // An older server has no locks, calendars or hooks.
             Err(Failure::Refused(problem)) if problem.status == 404 => Vec::new(),
             answer => answer?.read()?,
         };

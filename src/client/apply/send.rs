@@ -22,6 +22,7 @@ use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_api::views::warnings::Warnings;
 use chrono_flow_model::Code;
+use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
@@ -34,14 +35,14 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub type Hear<'a> = &'a mut dyn FnMut(usize, Result<u64, Failure>);
 
 /// Sends the steps of one turn. If no server is reachable, skips the remaining ones.
-pub fn turn(api: &Api, steps: &[&Step], hear: Hear) {
+pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
     let mut done = 0;
     while steps.get(done).is_some_and(|step| step.creates_job()) {
         let jobs = next_batch(&steps[done..]);
         let count = jobs.len();
         let outcomes = match count {
             // A job that needs a request for itself has the limits of that request.
-            0 | 1 => vec![one(api, steps[done])],
+            0 | 1 => vec![one(api, steps[done], "")],
             _ => match create(api, jobs) {
                 Err(older) if older.is("method_not_allowed") => {
                     note("note: the server is older than this client, so the ids of new jobs don't follow the order of the files");
@@ -59,7 +60,12 @@ pub fn turn(api: &Api, steps: &[&Step], hear: Hear) {
             return;
         }
     }
-    many::each(api, &steps[done..], |api, step| one(api, step), |index, outcome| hear(done + index, outcome));
+    // Only this refusal is overruled: `force` would also delete a job that others depend on.
+    let send = |api: &Api, step: &&Step| match one(api, step, "") {
+        Err(refusal) if is_forced && refusal.is("has_timers") => one(api, step, "?force=true"),
+        outcome => outcome,
+    };
+    many::each(api, &steps[done..], send, |index, outcome| hear(done + index, outcome));
 }
 
 /// The first jobs, as many as fit into one request.
@@ -97,14 +103,16 @@ fn create(api: &Api, jobs: Vec<Map<String, Value>>) -> Result<Vec<Result<u64, Fa
     }
 }
 
-fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
+fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
     let revision = format!("\"{}\"", step.there[field!(JobSummary, revision)]);
     let body = || Some(Value::Object(step.fields.clone()));
-    let path = step.kind.path(&step.name);
+    let path = step.kind.path(&step.name) + query;
     let has_revision = step.kind.is_job() || step.kind.key == CALENDAR;
     let ask = match step.action {
         Action::Delete if !step.kind.is_job() => return api.delete(path, &format!("no_such_{}", step.kind.key)).map(|_| 0),
-        Action::Delete => Ask::send("DELETE", format!("/jobs/{}", step.there[field!(JobSummary, id)]), None).header("if-match", revision),
+        Action::Delete => {
+            Ask::send("DELETE", format!("/jobs/{}{query}", step.there[field!(JobSummary, id)]), None).header("if-match", revision)
+        }
         Action::Create if has_revision => Ask::send("PUT", path, body()).header("if-none-match", "*"),
         Action::Change if has_revision => Ask::send("PUT", path, body()).header("if-match", revision),
         _ if let Some(patch) = step.patch_beside_pause() => Ask::send("PATCH", path, Some(patch)),
@@ -120,6 +128,10 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
         // Without a terminal, the key would end up in a log.
         let shown = if std::io::stderr().is_terminal() { &key } else { "not shown here. To check signatures, set `key` in its document" };
         note(format_args!("note: target `{}` has a new signing key: {shown}", step.name));
+    }
+    if let Ok(HookInfo { key: Some(key), url, .. }) = answer.read() {
+        let shown = if std::io::stderr().is_terminal() { &key } else { "not shown here. To get one, use `chrono-flow hook new-key`" };
+        note(format_args!("note: hook `{}` at {url} has a new key: {shown}", step.name));
     }
     if let Ok(CalendarChanged { skipped, kept, renumbered, has_more, .. }) = answer.read() {
         warn(

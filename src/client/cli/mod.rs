@@ -2,16 +2,20 @@
 //!
 //! - `calendars`, `cluster`, `flows`, `rights`, `runs` and `service` have some of them, and `job_flags` the fields of a job.
 //! - `values`: the parsers of their values.
+//! - `timers` has the arguments of `timer`.
+//! - `hooks` has the arguments of `hook`.
 //! - `secrets` has the arguments of `secret`.
 
 mod calendars;
 mod cluster;
 mod flows;
+mod hooks;
 mod job_flags;
 mod rights;
 mod runs;
 mod secrets;
 mod service;
+mod timers;
 pub mod values;
 
 use std::path::PathBuf;
@@ -21,11 +25,13 @@ use clap::{Args, Subcommand, ValueEnum};
 pub use calendars::{BackfillCommand, CalendarCommand, CalendarImport, CalendarSet, JobBackfill, JobSkip, ScheduleCommand, ScheduleDays};
 pub use cluster::ClusterCommand;
 pub use flows::{FlowCommand, LockCommand};
+pub use hooks::{HookCommand, HookSet};
 pub use job_flags::JobFields;
 pub use rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use runs::{JobHistory, RunGrep, RunList};
 pub use secrets::SecretCommand;
 pub use service::ServiceCommand;
+pub use timers::TimerCommand;
 
 use chrono_flow_model::Code;
 use chrono_flow_model::jobs::order::JobOrder;
@@ -79,7 +85,7 @@ pub struct Apply {
     /// A YAML or JSON file with documents, a folder with such files, or `-` for standard input. Repeatable.
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Delete the jobs, locks and calendars in this folder that are not in the documents. `/` is for all of them. Repeatable.
+    /// Delete the jobs, locks, calendars and hooks in this folder that are not in the documents. `/` is for all of them. Repeatable.
     #[arg(long, value_name = "FOLDER", value_parser = pruned_folder)]
     pub prune: Vec<String>,
     /// Show the changes, but don't make them.
@@ -94,6 +100,9 @@ pub struct Apply {
     /// Change nothing if any document would be refused.
     #[arg(long)]
     pub all_or_nothing: bool,
+    /// Delete and change jobs even if that drops their timers and deliveries, or makes their parameters invalid.
+    #[arg(long)]
+    pub force: bool,
 }
 
 #[derive(Args, Debug)]
@@ -203,6 +212,9 @@ pub enum JobCommand {
         /// A YAML or JSON file with the fields to change, or `-` for standard input.
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
+        /// Change it even if the parameters of its timers and deliveries become invalid.
+        #[arg(long)]
+        force: bool,
     },
     /// Delete jobs. Running commands continue, and the history stays.
     Delete {
@@ -211,7 +223,7 @@ pub enum JobCommand {
         /// Don't ask for confirmation. Without a terminal, the command never asks.
         #[arg(short, long)]
         yes: bool,
-        /// Delete them even if other jobs name them in `after` or `needs`. Those jobs stay.
+        /// Delete them with their timers and deliveries, and even if other jobs name them in `after` or `needs`. Those jobs stay.
         #[arg(long)]
         force: bool,
     },

@@ -2,7 +2,7 @@
 //!
 //! - `jobs`, `folders`, `locks`, `calendars`, `runs`, `schedules`. `find_job` finds the job that the user means.
 //! - `cluster`, `workers` with `drain`, `targets`. `service` installs the program on this machine.
-//! - `tokens`, `access`, `audit`, `secrets`.
+//! - `tokens`, `access`, `audit`, `secrets`, `hooks`.
 
 pub mod access;
 pub mod audit;
@@ -11,6 +11,7 @@ pub mod cluster;
 mod drain;
 mod find_job;
 pub mod folders;
+pub mod hooks;
 pub mod jobs;
 pub mod locks;
 pub mod runs;

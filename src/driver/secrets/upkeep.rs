@@ -1,4 +1,4 @@
-//! Keeps the seals of the stored secrets in step with the cluster secret. Every controller checks them, and the leader mends them.
+//! Keeps the seals of secrets and hook keys in step with the cluster secret. Every controller checks them, and the leader mends them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::state::shared::{EngineState, SealsSeen};
 use chrono_flow_ledger::{Command, Ledger, SecretCommand, SettingsMap};
 use chrono_flow_model::Trouble;
 use chrono_flow_model::secrets::{SealFit, SecretKeys};
-use chrono_flow_model::settings::SECRET;
+use chrono_flow_model::settings::sealed_at;
 use chrono_flow_model::trouble::trouble;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
@@ -50,7 +50,7 @@ impl Upkeep {
 
     fn check(&mut self, ledger: &Ledger, keys: &SecretKeys) {
         for path in ledger.secrets_changed_since(&self.settings) {
-            match ledger.value(SECRET, path).map(|stored| keys.fit(path, &stored)) {
+            match ledger.value(sealed_at(path), path).map(|stored| keys.fit(path, &stored)) {
                 None | Some(SealFit::Right) => self.wrong.remove(path),
                 Some(fit) => self.wrong.insert(path.to_owned(), fit),
             };
@@ -62,7 +62,7 @@ impl Upkeep {
         let mut commands = Vec::new();
         let mut bytes = 0;
         for (path, _) in self.wrong.iter().filter(|(_, fit)| **fit != SealFit::Unreadable) {
-            let Some(sealed) = ledger.value(SECRET, path).and_then(|stored| keys.reseal(path, &stored)) else { continue };
+            let Some(sealed) = ledger.value(sealed_at(path), path).and_then(|stored| keys.reseal(path, &stored)) else { continue };
             let Ok(text) = serde_json::to_string(&sealed) else { continue };
             bytes += text.len();
             commands.push(Command::Secret(SecretCommand::Reseal { path: path.clone(), salt: sealed.salt, text }));
@@ -78,14 +78,14 @@ impl Upkeep {
 pub fn has_old_seals(settings: &Settings, secret: &ClusterSecret) -> bool {
     let keys = secret_keys(Some(secret));
     let is_old = |path, text| serde_json::from_str(text).is_ok_and(|stored| keys.fit(path, &stored) == SealFit::Old);
-    secret.old().is_some() && settings.iter().any(|((kind, path), text)| **kind == *SECRET.name && is_old(path, text))
+    secret.old().is_some() && settings.iter().any(|((kind, path), text)| **kind == *sealed_at(path).name && is_old(path, text))
 }
 
 /// It only counts them, because every role reads it.
 pub fn unreadable(seen: &SealsSeen) -> Option<Trouble> {
     (seen.unreadable > 0).then(|| {
         trouble("secrets_unreadable", &format!("stored secrets were sealed with another cluster secret ({} of them)", seen.unreadable))
-            .means("Runs and notifications that need them fail.")
+            .means("Runs, hooks and notifications that need them fail.")
             .advise("Add the earlier cluster secret to the file of each controller, as a line `old: SECRET`. Or set these secrets again.")
     })
 }

@@ -1,10 +1,11 @@
 //! The knowledge of this controller that is not in the ledger. It is lost with the process.
 //!
 //! - `workers`: heartbeats and leases. `runs`: reports about runs. `timeline`: when runs were decided and sent, and their usage.
-//! - `clocks`: this clock beside the others. `database`: whether it works, and which ledger has claimed it.
+//! - `clocks`: this clock beside the others. `database`: whether it works, and which ledger has claimed it. `hooks`: their calls.
 
 pub mod clocks;
 pub mod database;
+pub mod hooks;
 pub mod runs;
 pub mod timeline;
 pub mod workers;
@@ -14,6 +15,7 @@ use std::sync::atomic::AtomicU64;
 
 use clocks::Clocks;
 use database::Database;
+use hooks::Hooks;
 use runs::Runs;
 use timeline::Timeline;
 use workers::Workers;
@@ -24,6 +26,7 @@ pub struct VolatileState {
     pub runs: Runs,
     pub timeline: Timeline,
     pub database: Database,
+    pub hooks: Hooks,
     /// Counts the turns of the main loop.
     pub turns: AtomicU64,
     /// Held while a message starts a job, so that two messages never find the same job free.
@@ -39,6 +42,7 @@ impl VolatileState {
             runs: Runs::default(),
             timeline: Timeline::default(),
             database: Database::default(),
+            hooks: Hooks::default(),
             turns: AtomicU64::default(),
             job_targets: tokio::sync::Mutex::default(),
         }

@@ -1,11 +1,12 @@
 //! The handlers of the JSON API. The pages call their functions too.
 //!
-//! - `jobs`, `runs`, `occurrences`, `flows` (with locks), `calendars`, `cluster`, `rights` and `targets` have the handlers.
+//! - `jobs`, `runs`, `occurrences`, `flows` (with locks), `calendars`, `hooks`, `cluster`, `rights` and `targets` have the handlers.
 //! - `lookup` has the reads that they share.
 
 pub mod calendars;
 pub mod cluster;
 pub mod flows;
+pub mod hooks;
 pub mod jobs;
 pub mod lookup;
 pub mod occurrences;

@@ -155,7 +155,8 @@ impl Request {
         if allowed.iter().any(|kind| kind.eq_ignore_ascii_case(essence)) && parts.all(is_readable) { Ok(()) } else { Err(refuse()) }
     }
 
-    async fn read_body(&mut self) -> Result<Vec<u8>, Problem> {
+    /// The body as it was sent.
+    pub async fn read_body(&mut self) -> Result<Vec<u8>, Problem> {
         let declared = self.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
         if declared.is_some_and(|bytes| bytes > limits::BODY_BYTES_MAX as u64) && self.headers.contains_key(EXPECT) {
             return Err(too_large());
@@ -182,7 +183,7 @@ impl Request {
     }
 }
 
-fn too_large() -> Problem {
+pub fn too_large() -> Problem {
     let detail = format!("the body is too large; allowed: {} bytes", limits::BODY_BYTES_MAX);
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with(|members| members.bytes_max = Some(limits::BODY_BYTES_MAX))
 }

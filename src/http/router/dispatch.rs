@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use futures::FutureExt;
-use hyper::header::{ALLOW, HeaderMap, ORIGIN};
+use hyper::header::{ALLOW, HOST, HeaderMap, ORIGIN};
 use hyper::{Method, StatusCode};
 use log::{debug, warn};
 use warp::host::Authority;
@@ -76,6 +76,9 @@ pub async fn answer(context: Arc<Context>, mut incoming: Incoming) -> Response {
 
 /// Calls the handler. Stores the route in `found`.
 async fn dispatch(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
+    if context.hooks.is_alone {
+        return only_hooks(context, incoming, found).await;
+    }
     if !incoming.path.starts_with("/ui/") {
         return call(context, incoming, found).await;
     }
@@ -86,7 +89,27 @@ async fn dispatch(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'
     }
 }
 
-async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
+/// The listener for hooks. No browser and no local user has rights there, so any `Host` and `Origin` will do.
+async fn only_hooks(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
+    match find(incoming.method.as_str(), &incoming.path) {
+        Ok(Found::Handler(route, path_values)) if route.is_call_of_hook() || route.pattern == "/healthz" => {
+            let _ = found.set(route);
+            call_as_nobody(context, route, path_values, incoming).await
+        }
+        _ if incoming.path.starts_with("/hooks/") && incoming.method != Method::POST => {
+            Err(Problem::method_not_allowed(incoming.method.as_str(), "POST"))
+        }
+        _ => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_path", "this address serves only `POST /hooks/NAME`")),
+    }
+}
+
+async fn call_as_nobody(context: Arc<Context>, route: &Route, path_values: Vec<String>, incoming: Incoming) -> Answer {
+    let query = Query::parse(&incoming.query, route.parameters)?;
+    let request = request(&context, format!("{} {}", incoming.method, incoming.path), incoming.headers, query, path_values, incoming.body);
+    (route.handler)(context, request).await
+}
+
+async fn call(context: Arc<Context>, mut incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
     let by_host = origin::check_host(&incoming.headers, incoming.authority.as_ref(), &context.settings.allowed_hosts, &context.site)?;
     let (route, mut path_values) = match find(incoming.method.as_str(), &incoming.path)? {
         Found::Handler(route, path_values) => (route, path_values),
@@ -98,6 +121,13 @@ async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'stat
     };
     let _ = found.set(route);
     let by_origin = origin::check_origin(incoming.method.as_str(), &incoming.headers, incoming.authority.as_ref(), &context.site)?;
+    if route.is_call_of_hook() {
+        return call_as_nobody(context, route, path_values, incoming).await;
+    }
+    // HTTP/2 has the host only in the address.
+    if !incoming.headers.contains_key(HOST) {
+        incoming.headers.extend(incoming.authority.iter().filter_map(|authority| Some((HOST, authority.as_str().parse().ok()?))));
+    }
     // A proxy may run as the user of the server, but its callers don't have that user's rights.
     let is_proxy = by_host == Way::Proxy || by_origin == Way::Proxy;
     let peer = incoming.peer.map(|peer| Peer { is_own_user: peer.is_own_user && !is_proxy, ..peer });

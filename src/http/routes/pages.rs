@@ -2,8 +2,8 @@
 
 use crate::message::query;
 use crate::pages::files::{export, import};
-use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, repair, start};
-use crate::pages::rights::{access, audit, policy, secrets, sign_in, tokens};
+use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, repair, start, timers};
+use crate::pages::rights::{access, audit, hooks, policy, secrets, sign_in, tokens};
 use crate::pages::{assets, calendars, cluster, locks, overview, plan, preferences, run, runs, targets, why};
 use chrono_flow_model::Permit;
 
@@ -32,6 +32,8 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/jobs/{id}/run", RUNNER, &["from"], by!(start::read)),
     page("GET", "/ui/jobs/{id}/backfill", VIEWER, &backfill::FIELDS, by!(backfill::read)),
     page("GET", "/ui/jobs/{id}/definition", ANY_ROLE, &[], by!(job::definition)),
+    page("GET", "/ui/jobs/{id}/timers", ANY_ROLE, &["key", "cursor"], by!(job::timers)),
+    page("POST", "/ui/timers", RUNNER, &[], by!(timers::change)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &["view"], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
@@ -43,6 +45,8 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/runs/{run}/repair", OPERATOR, &[], by!(repair::choose)),
     page("GET", "/ui/runs/{run}/repeat", OPERATOR, &[], by!(repair::ask_to_repeat)),
     page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &[], by!(repair::ask_to_mark)),
+    page("GET", "/ui/hooks", VIEWER, &["edit", "new_key", "delete"], by!(hooks::read)),
+    page("POST", "/ui/hooks", EDITOR, &[], by!(hooks::change)),
     page("GET", "/ui/secrets", EDITOR, &["path", "saved", "delete"], by!(secrets::read)),
     page("POST", "/ui/secrets", EDITOR, &[], by!(secrets::change)),
     page("GET", "/ui/locks", VIEWER, &["lock"], by!(locks::read)),

@@ -70,6 +70,10 @@ pub const fn route(method: &'static str, pattern: &'static str, permit: Option<P
 }
 
 impl Route {
+    /// Its caller shows the key of a hook, which is no token of the API.
+    pub fn is_call_of_hook(&self) -> bool {
+        (self.method, self.pattern) == ("POST", "/hooks/{name}")
+    }
     pub const fn takes(self, parameters: &'static [&'static str]) -> Route {
         Route { parameters, ..self }
     }

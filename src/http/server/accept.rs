@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::OptionFuture;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, EXPECT, HeaderValue};
@@ -33,7 +34,7 @@ use crate::message::problem::Problem;
 use crate::message::reply;
 use crate::router::{self, prefix};
 use crate::settings::Settings;
-use crate::site::Site;
+use crate::site::{HookSite, Site};
 use chrono_flow_engine::api::EngineSlot;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
 use chrono_flow_store::HistoryReader;
@@ -70,6 +71,7 @@ impl<S> Api for S where S: Service<Request<RequestBody<Incoming>>, Response = Re
 pub struct Server {
     listener: TcpListener,
     local_addr: SocketAddr,
+    for_hooks: Option<(TcpListener, SocketAddr)>,
     settings: Settings,
     site: Site,
     certificate: Option<ShownCertificate>,
@@ -78,18 +80,11 @@ pub struct Server {
 impl Server {
     /// Listens on `listen` (`host:port`). Port 0 chooses a free port. The error names the address.
     pub async fn bind(listen: &str, mut settings: Settings) -> io::Result<Server> {
-        let named = |error: io::Error| {
-            let cause = match error.kind() {
-                io::ErrorKind::AddrInUse => "another process uses this address. Stop it, or choose another address".to_owned(),
-                _ => error.to_string(),
-            };
-            io::Error::new(error.kind(), format!("can't listen for HTTP on {listen}: {cause}"))
-        };
         let site = prefix::site(settings.public_url.as_deref()).map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
-        let listener = TcpListener::bind(listen).await.map_err(named)?;
-        let local_addr = listener.local_addr().map_err(named)?;
+        let (listener, local_addr) = bind(listen, "HTTP").await?;
+        let for_hooks = if let Some(listen) = &settings.hooks_listen { Some(bind(listen, "hooks").await?) } else { None };
         settings.allowed_hosts.extend(listen.rsplit_once(':').map(|(host, _)| host.to_owned()));
-        Ok(Server { listener, local_addr, settings, site, certificate: None })
+        Ok(Server { listener, local_addr, for_hooks, settings, site, certificate: None })
     }
 
     /// Uses TLS if there is a certificate.
@@ -112,26 +107,64 @@ impl Server {
     pub async fn serve(self, engine: Arc<EngineSlot>, store: Arc<dyn HistoryReader>, shutdown: impl Future<Output = ()>) {
         let stopping = CancellationToken::new();
         let guard = EngineGuard::new(engine, store);
-        let context = Arc::new(Context::new(guard, self.settings, self.site, self.local_addr.ip().is_loopback(), stopping.clone()));
-        let mut connections = JoinSet::new();
         let tls = self.certificate.as_ref().map(ShownCertificate::api_acceptor);
-        let renewal = async { if let Some(certificate) = self.certificate { certificate.keep_current().await } else { pending().await } };
-        // A listener stays with the runtime that has bound it, which may be another one.
-        let listener = match self.listener.into_std().and_then(TcpListener::from_std) {
-            Ok(listener) => listener,
-            Err(error) => return log::error!("can't serve HTTP: {error}"),
+        let hooks = HookSite {
+            url: if self.for_hooks.is_some() { self.settings.hooks_url.clone() } else { self.settings.public_url.clone() },
+            scheme: if tls.is_some() { "https" } else { "http" },
+            listener: self.for_hooks.as_ref().map(|(_, address)| *address),
+            is_alone: false,
         };
-        tokio::select! {
-            () = accept_loop(listener, tls, &context, &mut connections) => {}
-            () = renewal => {}
-            () = shutdown => {}
-        }
-        stopping.cancel();
-        let drained = timeout(Duration::from_millis(context.settings.drain_ms), async { while connections.join_next().await.is_some() {} });
-        if drained.await.is_err() {
-            warn!("closing {} HTTP connections that did not end within {} ms", connections.len(), context.settings.drain_ms);
-            connections.shutdown().await;
-        }
+        // It has limits of its own, so that strangers take no connections and no memory from the API.
+        let for_hooks = self.for_hooks.map(|(listener, address)| {
+            log::info!("  hooks {}://{address}/hooks/", hooks.scheme);
+            let hooks = HookSite { is_alone: true, ..hooks.clone() };
+            listen(
+                listener,
+                tls.clone(),
+                Context::new(guard.clone(), self.settings.clone(), Site::default(), hooks, false, stopping.clone()),
+            )
+        });
+        let context = Context::new(guard, self.settings, self.site, hooks, self.local_addr.ip().is_loopback(), stopping.clone());
+        let renewal = async { if let Some(certificate) = self.certificate { certificate.keep_current().await } else { pending().await } };
+        let stop = async {
+            tokio::select! {
+                () = renewal => {}
+                () = shutdown => {}
+                () = stopping.cancelled() => {}
+            }
+            stopping.cancel();
+        };
+        tokio::join!(listen(self.listener, tls, context), OptionFuture::from(for_hooks), stop);
+    }
+}
+
+async fn bind(listen: &str, purpose: &str) -> io::Result<(TcpListener, SocketAddr)> {
+    let named = |error: io::Error| {
+        let cause = match error.kind() {
+            io::ErrorKind::AddrInUse => "another process uses this address. Stop it, or choose another address".to_owned(),
+            _ => error.to_string(),
+        };
+        io::Error::new(error.kind(), format!("can't listen for {purpose} on {listen}: {cause}"))
+    };
+    let listener = TcpListener::bind(listen).await.map_err(named)?;
+    let local_addr = listener.local_addr().map_err(named)?;
+    Ok((listener, local_addr))
+}
+
+/// Serves one address until the server stops.
+async fn listen(listener: TcpListener, tls: Option<TlsAcceptor>, context: Context) {
+    let context = Arc::new(context);
+    let mut connections = JoinSet::new();
+    // A listener stays with the runtime that has bound it, which may be another one.
+    match listener.into_std().and_then(TcpListener::from_std) {
+        Ok(listener) => _ = context.stopping.run_until_cancelled(accept_loop(listener, tls, &context, &mut connections)).await,
+        Err(error) => log::error!("can't serve HTTP: {error}"),
+    }
+    context.stopping.cancel();
+    let drained = timeout(Duration::from_millis(context.settings.drain_ms), async { while connections.join_next().await.is_some() {} });
+    if drained.await.is_err() {
+        warn!("closing {} HTTP connections that did not end within {} ms", connections.len(), context.settings.drain_ms);
+        connections.shutdown().await;
     }
 }
 

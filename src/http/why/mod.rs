@@ -3,16 +3,20 @@
 //! - `facts`: the input. `explain`: the answer, and the cases without a run.
 //! - `run`: the cases with a run. `pause`: who paused the job or its folder, with `folder_audit` for the history of folders.
 //! - `flow`: steps and parts. `days`: calendars, skips and backfills. `occurrence`: the result of all the work, and its repair.
+//! - `timers`: timers and deliveries.
+//! - `hooks`: the calls that have started nothing.
 
 mod days;
 mod explain;
 mod facts;
 mod flow;
 mod folder_audit;
+pub mod hooks;
 mod occurrence;
 mod pause;
 mod run;
+mod timers;
 
 pub use explain::explain;
-pub use facts::{Facts, MINUTE_MS, Present, job_of};
+pub use facts::{Facts, MINUTE_MS, Present, Timers, job_of};
 pub use occurrence::is_worth_resuming;

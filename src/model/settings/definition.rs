@@ -97,6 +97,7 @@ pub enum Document {
     Folder,
     Lock,
     Calendar,
+    Hook,
 }
 
 /// The value of a setting. It is stored as JSON, but a `str` as it is.

@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use crate::hooks::StoredHook;
 use crate::level::{CALENDARS, FLOWS, TEAMS};
 use crate::notifications::health::Health;
 use crate::rights::folder_change;
@@ -93,6 +94,20 @@ kinds! {
         delete: ("delete_secret", "delete secret"),
         document: None,
     }
+    /// By name.
+    HOOK: StoredHook = "hook", level: TEAMS, backup: Backup::Whole, Users {
+        right: Right::OnName(Permit::Edit),
+        set: ("set_hook", "save hook"),
+        delete: ("delete_hook", "delete hook"),
+        document: Some(Document::Hook),
+    }
+    /// By `hooks::key_path`. It is no part of `HOOK`, so that no edit brings back a replaced key.
+    HOOK_KEY: StoredSecret = "hook key", level: TEAMS, backup: Backup::Credential, Users {
+        right: Right::OnName(Permit::Edit),
+        set: ("set_hook_key", "set the key of hook"),
+        delete: ("delete_hook", "delete hook"),
+        document: None,
+    }
     /// By id. People also begin and end their own sessions, and owners manage the tokens of their folders.
     TOKEN: Token = "token", level: 3, backup: Backup::Credential, Users {
         right: Right::Admin,
@@ -161,6 +176,11 @@ kinds! {
 
 /// A format: instant, id, job with name and revision, trigger, attempt, and the previous attempt.
 pub type RunAtBackup = (UnixMs, RunId, JobId, String, Revision, Trigger, u32, Option<RunId>);
+
+/// The kind of the value that is sealed under this path.
+pub fn sealed_at(path: &str) -> Setting<StoredSecret, Users> {
+    if crate::hooks::is_key_path(path) { HOOK_KEY } else { SECRET }
+}
 
 /// None for a kind of another program, or of a newer version.
 pub fn named(name: &str) -> Option<&'static AnySetting> {

@@ -11,6 +11,7 @@ use prometheus::{
     register_int_counter_vec,
 };
 
+use chrono_flow_model::hooks::CallResult;
 use chrono_flow_model::{Reason, RunState};
 
 const START_DELAY_S: [f64; 13] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 15.0, 30.0, 60.0, 300.0];
@@ -98,6 +99,14 @@ static REQUEST_TIME: LazyLock<Histogram> = LazyLock::new(|| {
     register_histogram!("chrono_flow_http_request_duration_seconds", help, ANSWER_S.to_vec()).expect(UNIQUE)
 });
 
+static HOOK_CALLS: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    let calls = register_int_counter_vec!("chrono_flow_hook_calls_total", "Calls to hooks, by result.", &["result"]).expect(UNIQUE);
+    for result in CallResult::ALL {
+        calls.with_label_values(&[result.name()]);
+    }
+    calls
+});
+
 /// The proof for `expect`: registration fails only for invalid or duplicate names.
 const UNIQUE: &str = "each name is valid, and registered once";
 
@@ -108,6 +117,7 @@ pub fn start() {
     LazyLock::force(&PARTS);
     LazyLock::force(&FLOWS);
     LazyLock::force(&REQUESTS);
+    LazyLock::force(&HOOK_CALLS);
     LazyLock::force(&DATABASE_WRITE);
     [&START_DELAY, &DURATION, &FLOW_DURATION, &LOG_WRITE, &REQUEST_TIME].into_iter().for_each(|timer| drop(LazyLock::force(timer).clone()));
 }
@@ -135,6 +145,10 @@ pub fn flow_ended(state: RunState, duration_ms: Option<i64>) {
 pub fn command_ended(delay_ms: Option<i64>, duration_ms: i64) {
     delay_ms.into_iter().for_each(|delay_ms| START_DELAY.observe(seconds(delay_ms)));
     DURATION.observe(seconds(duration_ms));
+}
+
+pub fn hook_called(result: CallResult) {
+    HOOK_CALLS.with_label_values(&[result.name()]).inc();
 }
 
 pub fn log_written(took: Duration) {

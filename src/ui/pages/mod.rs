@@ -4,7 +4,7 @@
 //! - `calendars`: their list and their days. `coming`: the next runs of a job, with skips and moves. `backfills`: their progress.
 //! - `occurrences`: the results of due times. `repair`: the forms that repeat one, or mark it as done.
 //! - `files`: importing and exporting. `flow`: the pictures of flows and fan-outs.
-//! - `policy`: the limits of a folder. `secrets`: the stored ones.
+//! - `policy`: the limits of a folder. `secrets`: the stored ones. `hooks`: their list and their form.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
 pub mod access;
@@ -17,6 +17,7 @@ pub mod confirm;
 pub mod edit;
 pub mod files;
 pub mod flow;
+pub mod hooks;
 pub mod job;
 pub mod jobs;
 pub mod locks;

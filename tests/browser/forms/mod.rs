@@ -8,11 +8,13 @@ mod admin;
 mod calendars;
 mod files;
 mod flows;
+mod hooks;
 mod job_form;
 mod jobs;
 mod routes;
 mod runs;
 mod secrets;
+mod timers;
 
 use std::path::Path;
 
@@ -41,9 +43,11 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/edit/folder.rs", 1),
     ("pages/edit/job.rs", 1),
     ("pages/files/import.rs", 1),
+    ("pages/hooks/forms.rs", 1),
     ("pages/job/backfill.rs", 1),
     ("pages/job/grid.rs", 1),
     ("pages/job/start.rs", 1),
+    ("pages/job/timers.rs", 3),
     ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/locks.rs", 1),
@@ -122,10 +126,12 @@ fn use_every_form(way: Way) {
     files::import(&mut user);
     flows::locks(&mut user, &api);
     secrets::secrets(&mut user, &api);
+    hooks::hooks(&mut user, &api);
     flows::flows(&mut user, &api);
     flows::repairs(&mut user, &api);
     calendars::calendars(&mut user, &api);
     calendars::skips_and_backfills(&mut user, &api);
+    timers::timers(&mut user, &api);
     admin::targets(&mut user, &inbox);
     admin::access_and_tokens(&mut user, &api);
     admin::nodes(&mut user, &mut cluster);

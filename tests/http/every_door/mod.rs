@@ -28,7 +28,8 @@ const IMPOSSIBLE: &[(&str, &str)] = &[
 /// Besides these, a runner may read everything under `/runs`.
 const OF_RUNNERS: &str = "/whoami /jobs /jobs/by-name/{name} /jobs/{id} /jobs/{id}/runs /jobs/{id}/next /jobs/{id}/explain /jobs/{id}/flow \
     /jobs/{id}/occurrences /jobs/{id}/deadline /jobs/{id}/skips /next /fates /occurrences /deadlines /ui/ /ui/jobs /ui/jobs/{id} \
-    /ui/jobs/{id}/definition /ui/jobs/{id}/run /ui/runs /ui/runs/{run} /ui/why";
+    /ui/jobs/{id}/definition /ui/jobs/{id}/run /ui/runs /ui/runs/{run} /ui/why /timers /jobs/{id}/timers /jobs/{id}/timers/{key} \
+    /ui/jobs/{id}/timers";
 
 fn is_allowed(somebody: &Somebody, method: &str, pattern: &str, needed: Role) -> bool {
     let own = match pattern {
@@ -44,7 +45,11 @@ fn is_allowed(somebody: &Somebody, method: &str, pattern: &str, needed: Role) ->
     };
     match (own, method) {
         (Some(Role::Runner), "GET") => pattern.starts_with("/runs") || OF_RUNNERS.split(' ').any(|own| own == pattern),
-        (Some(Role::Runner), _) => ["/jobs/{id}/run", "/ui/do"].contains(&pattern),
+        // The timer belongs to somebody else.
+        (Some(Role::Runner), "DELETE") => false,
+        (Some(Role::Runner), _) => {
+            ["/jobs/{id}/run", "/ui/do", "/jobs/{id}/timers", "/jobs/{id}/timers/{key}", "/ui/timers"].contains(&pattern)
+        }
         _ => own >= Some(needed),
     }
 }
@@ -75,7 +80,9 @@ fn fill_lists(api: &Api) {
     send(api, "PUT", "/targets/starter", json!({"kind": "job", "job": "a/started", "owner": "a", "folders": ["a"]}));
     send(api, "PUT", "/targets/ops", chat());
     for (number, pattern) in
-        ["/runs/{run}", "/locks/{name}", "/secrets/{path}", "/calendars/{name}", "/backfills/{backfill}"].into_iter().enumerate()
+        ["/runs/{run}", "/hooks/{name}", "/locks/{name}", "/secrets/{path}", "/calendars/{name}", "/backfills/{backfill}"]
+            .into_iter()
+            .enumerate()
     {
         Objects::create(api, pattern, number);
     }

@@ -46,9 +46,15 @@ impl Objects {
             "{id}" => self.job.to_string(),
             "{name}" if pattern.starts_with("/locks") => put("locks", encoded, json!({})),
             "{name}" if pattern.starts_with("/calendars") => put("calendars", encoded, json!({})),
+            "{name}" if pattern.starts_with("/hook") => put("hooks", encoded, json!({"job": self.name, "key": "example.com/hidden"})),
             "{name}" => encoded,
             "{path}" if pattern.starts_with("/secrets") => put("secrets", encoded, json!({"value": "example.com/hidden"})),
             "{path}" => "a".into(),
+            "timers" => {
+                put(&format!("jobs/{}/timers", self.job), "secret-key".into(), json!({"at": "in 1d"}));
+                part.into()
+            }
+            "{key}" => "secret-key".into(),
             "{at}" => of_job("skips", json!({}))["at"].as_str().unwrap().into(),
             "{run}" => {
                 api.create(json!({"name": format!("{}-step", self.name), "after": [self.name], "command": "false"}));

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::documents::existing::There;
 use crate::documents::kinds::{AFTER, CALENDAR, Kind, LOCK, LOCKS, NEEDS, World};
-use crate::documents::names::{named_shared, names};
+use crate::documents::names::{linked_jobs, named_shared, names};
 use crate::documents::plan::Changes;
 use crate::documents::rehearsal::Rehearsal;
 use crate::documents::{ties, turns};
@@ -71,10 +71,10 @@ fn stand_ins(documents: &[Document]) -> (There, Vec<(Place, Warning)>) {
     (there, warnings)
 }
 
-/// The field, the key of the kind, and the name of each object that a job refers to.
+/// The field, the key of the kind, and the name of each object that a job or a hook refers to.
 fn named_by(Document { fields, .. }: &Document) -> Vec<(&'static str, &'static str, String)> {
     if !Kind::of(fields).is_job() {
-        return Vec::new();
+        return linked_jobs(fields).iter().map(|name| ("job", Kind::job().key, composed(name))).collect();
     }
     let jobs = [AFTER, NEEDS].into_iter().flat_map(|path| names(fields.get(path)).into_iter().map(move |name| (path, name)));
     let shared = named_shared(fields).into_iter().map(|(key, name)| (if key == LOCK { LOCKS } else { CALENDAR }, key, name));

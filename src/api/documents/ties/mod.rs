@@ -3,9 +3,11 @@
 //!
 //! - `jobs`: the ties before and after the plan. `graph`: algorithms for them.
 //! - `check` finds documents that would leave an invalid flow. `order` finds a way to the wanted state.
+//! - `hooks` checks the jobs of hooks.
 
 mod check;
 pub mod graph;
+mod hooks;
 mod jobs;
 mod order;
 

@@ -16,8 +16,8 @@ use crate::views::summaries::JobSummary;
 use chrono_flow_model::JobSpec;
 
 use super::check::{self, Refusals};
-use super::graph;
 use super::jobs::{self, Node, Ties};
+use super::{graph, hooks};
 
 const IS_ENABLED: &str = field!(JobSpec, is_enabled);
 
@@ -37,14 +37,18 @@ type Write = (usize, (usize, usize), Option<Interim>);
 pub fn arrange(plan: &mut Changes, there: &There, is_complete: bool) {
     plan.unchanged -= plan.spare.len();
     plan.steps.append(&mut plan.spare);
+    hooks::refuse_unknown_jobs(plan, there);
+    let may_prune = is_complete && plan.wrong.is_empty();
+    if may_prune {
+        plan.undeletable.extend(hooks::still_started(&plan.steps, there));
+    }
     let mut all = plan.steps.iter().map(|step| &step.fields).chain(there.values().filter_map(|thing| thing.as_object()));
     if all.all(|job| linked_jobs(job).is_empty() && named_shared(job).is_empty()) {
         return;
     }
-    let may_prune = is_complete && plan.wrong.is_empty();
     let mut nodes = jobs::nodes(&plan.steps, there, may_prune);
     if may_prune {
-        plan.undeletable = check::still_named(&nodes, &plan.steps);
+        plan.undeletable.extend(check::still_named(&nodes, &plan.steps));
     }
     let mut is_refused = vec![false; plan.steps.len()];
     let writes = loop {

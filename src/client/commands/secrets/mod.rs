@@ -59,7 +59,7 @@ fn address(path: &str) -> Result<String, Failure> {
     }
 }
 
-fn value(file: &Path, is_exact: bool) -> Result<String, Failure> {
+pub(super) fn value(file: &Path, is_exact: bool) -> Result<String, Failure> {
     let unreadable = |why: String| Failure::Usage(format!("can't read the value from {}: {why}", files::name_of(file)));
     let bytes = if file == Path::new("-") && io::stdin().is_terminal() { prompt::hidden() } else { files::bytes(file, ENV_BYTES_MAX) };
     let bytes = bytes.map_err(|error| unreadable(error.to_string()))?;

@@ -1,9 +1,9 @@
 //! The credentials among the settings of a backup. They may have been revoked since, so a restore shows them, or leaves them out.
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use uuid::Uuid;
 
-use chrono_flow_model::settings::{Backup, INVITATION, INVITED_WORKER, TOKEN, backup_of};
+use chrono_flow_model::settings::{Backup, HOOK_KEY, INVITATION, INVITED_WORKER, TOKEN, backup_of};
 use chrono_flow_model::{Invitation, InvitedWorker, Token, WorkerId};
 use chrono_flow_store::SettingRow;
 use chrono_flow_store::seal::{Keys, Opened};
@@ -14,6 +14,8 @@ pub struct Credentials {
     pub invitations: Vec<Invitation>,
     /// The invited workers that are not revoked.
     pub workers: Vec<WorkerId>,
+    /// The names of the hooks with a key.
+    pub hooks: Vec<String>,
 }
 
 pub fn list(opened: &Opened) -> Credentials {
@@ -22,6 +24,7 @@ pub fn list(opened: &Opened) -> Credentials {
         tokens: of_kind(opened, TOKEN.name).collect(),
         invitations: of_kind(opened, INVITATION.name).map(|(_, invitation)| invitation).collect(),
         workers: workers.map(|(name, _)| WorkerId(name)).collect(),
+        hooks: of_kind::<IgnoredAny>(opened, HOOK_KEY.name).map(|(path, _)| path.trim_start_matches('/').to_owned()).collect(),
     }
 }
 

@@ -10,15 +10,21 @@ use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use crate::why::{self, Facts, MINUTE_MS, Present};
+use crate::why::{self, Facts, MINUTE_MS, Present, Timers};
+use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::runs::ending;
-use chrono_flow_model::{AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Only, Overlap, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Reason, Run, RunState,
+    UnixMs,
+};
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
 /// How many runs around an instant are read.
 const RUNS_MAX: u32 = 1_000;
 const REVISIONS_MAX: u32 = 1_000;
+const TIMERS_MAX: usize = 200;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
 
@@ -36,14 +42,23 @@ pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
 
 /// None if the job has never existed.
 pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Explanation>, Problem> {
-    let Some(mut facts) = read(context, id, at).await? else { return Ok(None) };
+    let Some(mut facts) = read(context, id, at, None).await? else { return Ok(None) };
+    // The question is about a timer only if the schedule and people have asked for nothing at that time.
+    let keyed = occurrences_of_timers(context, id, at).await;
+    let chosen = keyed.first().filter(|_| !facts.has_fire_or_run());
+    let key = chosen.and_then(|it| it.key.as_deref());
+    if let Some(it) = chosen {
+        facts = read(context, id, it.due_at, key).await?.unwrap_or(facts);
+    }
+    let timers = Timers { has_others: keyed.len() > usize::from(chosen.is_some()), ..read_timers(context, id, at, &facts) };
     let is_step = facts.as_step().is_some() || facts.present.as_ref().is_some_and(|present| !present.job.spec.after.is_empty());
     if is_step && facts.run().is_none() {
         // A step has the instant of its root, which may lie anywhere in the minute.
-        let root = read_root(context, id, at).await?;
+        let at = chosen.map_or(at, |it| it.due_at);
+        let root = read_root(context, id, at, key).await?;
         let of_root = root.as_ref().filter(|(_, root)| root.run().is_some()).map(|(_, root)| root.at);
         let due = first_in_minute(context, id, at).await?.into_iter().chain(of_root).min().or(root.as_ref().map(|(_, root)| root.at));
-        facts = read(context, id, due.unwrap_or(at)).await?.unwrap_or(facts);
+        facts = read(context, id, due.unwrap_or(at), key).await?.unwrap_or(facts);
         if facts.run().is_none() {
             facts.flow = root.as_ref().and_then(|(_, root)| root.flow.clone());
             facts.occurrences.extend(root.iter().flat_map(|(_, root)| root.occurrences.clone()));
@@ -52,11 +67,12 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     }
     let at = facts.at;
     if let Some(to) = facts.moved_to() {
-        facts = read(context, id, to).await?.unwrap_or(facts);
+        facts = read(context, id, to, None).await?.unwrap_or(facts);
     }
+    facts.timers = timers;
     let mut explanation = Explanation { at, ..why::explain(&facts) };
     for other in facts.others_of_day().unwrap_or_default() {
-        if let Some(aside) = read(context, id, other).await?.and_then(|facts| facts.aside()) {
+        if let Some(aside) = read(context, id, other, None).await?.and_then(|facts| facts.aside()) {
             explanation.answer += &format!(" {aside}");
             break;
         }
@@ -72,10 +88,38 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         Some(deadline) if facts.at <= deadline.at.max(facts.now) => explanation.evidence.push(deadline.text),
         _ => {}
     }
+    let mut hooks = context.engine.hooks_of(id);
+    context.engine.add_calls(&mut hooks).await;
+    why::hooks::explain_hooks(&mut explanation, &hooks);
     // The record can't show that a success hides a failure, or that a step will never run.
     let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job, None));
     explanation.advice.extend(warnings.map(|warning| format!("Warning about the present job: {warning}")));
     Ok(Some(explanation))
+}
+
+/// The first instant after the time in question.
+fn end_of(at: UnixMs) -> UnixMs {
+    at + if at.0 % MINUTE_MS == 0 { MINUTE_MS } else { 1 }
+}
+
+/// Some occurrences of timers and deliveries at that time. One that is not done comes first, so that no success hides it.
+async fn occurrences_of_timers(context: &Context, job: JobId, at: UnixMs) -> Vec<Occurrence> {
+    let mut query = OccurrenceQuery { job: Some(job), since: Some(at), until: Some(end_of(at)), limit: TIMERS_MAX, ..Default::default() };
+    let mut found = context.engine.occurrences(query.clone()).await.unwrap_or_default().occurrences;
+    if found.len() == TIMERS_MAX {
+        query.results = OccurrenceResult::ALL.into_iter().filter(|result| result.is_undone()).collect();
+        found.extend(context.engine.occurrences(query).await.unwrap_or_default().occurrences);
+    }
+    found.retain(|it| it.key.is_some());
+    found.sort_by_key(|it| (!it.result.is_undone(), it.result != OccurrenceResult::Open, it.result != OccurrenceResult::Done));
+    found
+}
+
+fn read_timers(context: &Context, job: JobId, at: UnixMs, facts: &Facts) -> Timers {
+    let explained = facts.run().map(|run| run.id);
+    let (timers, _) = context.engine.timers(job, Some((at - 1, u64::MAX)), TIMERS_MAX, facts.now);
+    let waiting = timers.into_iter().find(|it| it.at < end_of(at) && it.state != TimerState::Started && it.run_id != explained);
+    Timers { queue: context.engine.timer_queue(job), waiting, has_others: false, undone: context.engine.undone_timers(job) }
 }
 
 /// Adds the agenda and the calendar of the instant. A deleted job keeps its moves.
@@ -105,11 +149,11 @@ async fn holder(context: &Context, job: JobId) -> Option<Run> {
 }
 
 /// The name of the root of a step, and the facts about it. None if it is deleted, or the caller may not see it.
-async fn read_root(context: &Context, step: JobId, at: UnixMs) -> Result<Option<(String, Box<Facts>)>, Problem> {
+async fn read_root(context: &Context, step: JobId, at: UnixMs, key: Option<&str>) -> Result<Option<(String, Box<Facts>)>, Problem> {
     let root = context.engine.job_flow(step).steps.into_iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let Some((id, name)) = root.and_then(|root| root.job_id.zip(root.job_name)).filter(|(id, _)| *id != step) else { return Ok(None) };
     let at = first_in_minute(context, id, at).await?.unwrap_or(at);
-    Ok(read(context, id, at).await?.map(|facts| (name, Box::new(facts))))
+    Ok(read(context, id, at, key).await?.map(|facts| (name, Box::new(facts))))
 }
 
 /// If `at` is a whole minute: the first instant in it for which the job has a run.
@@ -157,8 +201,8 @@ async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
     }
 }
 
-/// Reads only the facts that matter for this instant.
-async fn read(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Facts>, Problem> {
+/// Reads only the facts that matter for this instant. Only its runs with this key count, because each timer is work of its own.
+async fn read(context: &Context, id: JobId, at: UnixMs, key: Option<&str>) -> Result<Option<Facts>, Problem> {
     let records = lookup::revisions(context, id, REVISIONS_MAX).await?;
     let Some(newest) = records.first() else { return Ok(None) };
     let paused_by = newest.read_spec().and_then(|spec| context.engine.paused_by(&spec.name));
@@ -170,11 +214,12 @@ async fn read(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Facts>,
     read_days(context, at, &mut facts);
     let exact = RunFilter { job: Some(id), since: Some(facts.at), until: Some(facts.last_meant() + 1), states: Vec::new() };
     let before = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: Some(facts.at), states: RunState::launched() };
-    for filter in [exact, before] {
-        facts.runs.extend(history::page(&context.store, &context.engine, &filter, None, RUNS_MAX).await?.runs);
-    }
+    let exact = RunSelection { key: key.map(str::to_owned), ..RunSelection::of(exact) };
+    facts.runs = history::select(&context.store, &context.engine, &exact, None, RUNS_MAX).await?.runs;
+    facts.runs.retain(|run| run.key.as_deref() == key);
+    facts.runs.extend(history::page(&context.store, &context.engine, &before, None, RUNS_MAX).await?.runs);
     if facts.run().is_none() {
-        facts.runs.extend(first_skips(context, id, facts.at).await?);
+        facts.runs.extend(first_skips(context, id, facts.at).await?.into_iter().filter(|run| run.key.is_none()));
     }
     let fires_again = context.engine.job(id).is_some_and(|job| job.effective_from < facts.at);
     let is_forgiven = context.engine.forgiven_after().is_some_and(|after| after < facts.at);

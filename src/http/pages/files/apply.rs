@@ -8,11 +8,11 @@ use tokio::time::Instant;
 
 use crate::api::jobs::{batch, folders};
 use crate::api::rights::access;
-use crate::api::targets;
+use crate::api::{hooks, targets};
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::{job_json, json};
-use chrono_flow_api::documents::kinds::{CALENDAR, LOCK};
+use chrono_flow_api::documents::kinds::{CALENDAR, HOOK, LOCK};
 use chrono_flow_api::documents::plan::Step;
 use chrono_flow_api::documents::preview::Outcome;
 use chrono_flow_api::documents::turns::{self, Obstacles};
@@ -70,6 +70,7 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
         "notifications" => drop(targets::set_announcements(context, json::read(fields, &now)?).await?),
         "access" => drop(access::keep(context, AccessRule { name: name.into(), ..json::read(fields, &now)? }).await?),
         LOCK => context.engine.set_lock(name.to_owned(), Some(json::read(fields, &now)?), context.caller.requester(None)).await?,
+        HOOK => signing_key = hooks::save(context, name, json::read(fields, &now)?).await?.1.key,
         CALENDAR => drop(set_calendar(context, step, false).await?),
         "folder" => {
             let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?.folder);

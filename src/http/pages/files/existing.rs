@@ -11,7 +11,7 @@ use crate::message::problem::Problem;
 use chrono_flow_api::documents::existing::{self, There};
 use chrono_flow_api::documents::fields::size;
 use chrono_flow_api::documents::import::release_2;
-use chrono_flow_api::documents::kinds::{CALENDAR, DELETED_LINKS, Kind, LOCK};
+use chrono_flow_api::documents::kinds::{CALENDAR, DELETED_LINKS, HOOK, Kind, LOCK};
 use chrono_flow_api::documents::ties::linked_jobs;
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::fields::fields;
@@ -48,6 +48,7 @@ pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -
             engine.folders().await?.into_iter().filter(|it| is_wanted(&it.path)).map(|it| json!(FolderListed::new(it, true))).collect()
         }
         LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
+        HOOK => engine.hooks().iter().filter(|hook| is_wanted(&hook.name)).map(|hook| json!(hook)).collect(),
         CALENDAR => engine.calendars().iter().filter(|it| is_wanted(&it.name)).map(|it| json!(CalendarView::new(it, None))).collect(),
         "target" if has(Permit::Edit) => targets::views(context).iter().map(|target| json!(target)).collect(),
         "notifications" if has(Permit::Edit) => vec![json!(engine.notifications().announcements.without_secrets())],
@@ -79,7 +80,7 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
             }
         }
         if !names.is_empty() || existing::is_named(kind, documents, &there) {
-            things = settings(context, kind, |path| kind.is_shared() || names.contains(path)).await?.unwrap_or_default();
+            things = settings(context, kind, |path| kind.is_pruned_with_jobs() || names.contains(path)).await?.unwrap_or_default();
         }
         things.into_iter().for_each(|thing| existing::add(&mut there, kind, thing));
     }

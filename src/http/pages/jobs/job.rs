@@ -9,7 +9,7 @@ use crate::api::jobs::schedules;
 use crate::api::lookup;
 use crate::context::Context;
 use crate::message::problem::Problem;
-use crate::message::query::not_allowed;
+use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
@@ -19,7 +19,7 @@ use chrono_flow_ui::pages::job::{Period, Ties, View, as_yaml, is_root};
 use chrono_flow_ui::pages::occurrences::ROWS_MAX;
 use chrono_flow_ui::{self as ui, JobPage, Tab};
 
-use super::{grid, history, skips};
+use super::{grid, history, skips, timers};
 
 const RUNS_SHOWN: u32 = 20;
 const NEXT_RUNS_SHOWN: u32 = 5;
@@ -40,6 +40,10 @@ pub async fn changes(context: Arc<Context>, request: Request) -> Answer {
     job_tab(&context, request, Tab::Changes).await
 }
 
+pub async fn timers(context: Arc<Context>, request: Request) -> Answer {
+    job_tab(&context, request, Tab::Timers).await
+}
+
 async fn job_tab(context: &Arc<Context>, request: Request, tab: Tab) -> Answer {
     let (job, _) = lookup::load(context, request.job_id()?).await?;
     let visit = Visit::of(context, &request.headers).about(&job.spec);
@@ -47,12 +51,12 @@ async fn job_tab(context: &Arc<Context>, request: Request, tab: Tab) -> Answer {
     let period = days.map(|days| Period::of_days(days).ok_or_else(|| not_allowed("days", days, "1, 7 or 30"))).transpose()?;
     let until = request.query.instant("until", &visit.clock.present())?;
     let view = View { until, is_selecting: request.query.boolean("select")? == Some(true) };
-    let content = content(&visit, &job, tab, period, view);
+    let content = content(&visit, &job, tab, period, view, &request.query);
     visit.show("jobs", &job.spec.name, &context.refreshes.share(visit.refresh_key(&request), content).await?)
 }
 
 /// Without a `period`, a root shows its grid.
-async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>, view: View) -> Result<Markup, Problem> {
+async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>, view: View, query: &Query) -> Result<Markup, Problem> {
     let context = visit.context;
     let ties = ties(visit, job);
     let has_grid = tab == Tab::Runs && period.is_none() && is_root(&ties.flow, job);
@@ -97,9 +101,12 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         ties,
         grid,
         warnings: ahead.warnings.details,
+        timers: context.engine.timer_queue(job.id),
+        undone_timers: context.engine.undone_timers(job.id),
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
+        Tab::Timers => ui::pages::job::timers(&page, &timers::list(visit, job.id, query)?, &visit.clock),
         Tab::Definition => ui::definition(&page, &as_yaml(&job.spec), &visit.clock),
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })
@@ -113,7 +120,8 @@ fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
     let reports = |root| engine.notification_rule(root).is_some_and(|rule| rule.on.contains(&Event::Failure));
     let root = flow.steps.iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let reporting_root = root.filter(|root| !spec.after.is_empty() && root.job_id.is_none_or(reports)).cloned();
-    Ties { flow, reporting_root, linked, deleted: engine.deleted_links(job.id), is_flow_forbidden: engine.starts_only(job.id) }
+    let hooks = engine.hooks_of(job.id).into_iter().filter(|hook| hook.job_id.is_some()).map(|hook| hook.name).collect();
+    Ties { flow, hooks, reporting_root, linked, deleted: engine.deleted_links(job.id), is_flow_forbidden: engine.starts_only(job.id) }
 }
 
 /// The fields that differ from their defaults.

@@ -47,7 +47,11 @@ pub fn document(routes: &[Route]) -> Value {
         let path = paths.entry(route.pattern).or_insert_with(|| json!({}));
         path[route.method.to_lowercase()] = operation(route, &problem, &mut schemas);
     }
-    let login = "A token from `chrono-flow token create`, or an ID token. The server's own user needs none on the same machine.";
+    let bearer = |about: &str| json!({"type": "http", "scheme": "bearer", "description": about});
+    let logins = json!({
+        "token": bearer("A token from `chrono-flow token create`, or an ID token. The server's own user needs none on the same machine."),
+        "hook_key": bearer("The key of a hook with `verify: token`. Other hooks check the headers of their sender."),
+    });
     let license = json!({"name": LICENSE, "identifier": LICENSE});
     let about = "A distributed job scheduler: cron for many machines. docs/api.md explains the concepts, such as when changes take effect.";
     json!({
@@ -56,7 +60,7 @@ pub fn document(routes: &[Route]) -> Value {
         "servers": [{"url": "/"}],
         "paths": paths,
         "security": [{"token": []}],
-        "components": {"schemas": schemas.0, "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": login}}},
+        "components": {"schemas": schemas.0, "securitySchemes": logins},
     })
 }
 
@@ -92,7 +96,7 @@ fn operation(route: &Route, problem: &Value, schemas: &mut Schemas) -> Value {
         operation["requestBody"] = request_body(route, body(), schemas);
     }
     if route.permit.is_none() {
-        operation["security"] = json!([]);
+        operation["security"] = if route.is_call_of_hook() { json!([{"hook_key": []}, {}]) } else { json!([]) };
     }
     operation
 }

@@ -58,7 +58,7 @@ pub fn result(preview: &Preview, outcomes: &[Outcome]) -> Markup {
             @if let Outcome::Done { signing_key: Some(key), .. } = outcome {
                 div.notice.ready role="status" data-once {
                     (icon("succeeded"))
-                    div { p { "This key signs the messages of the target " bdi { (step.name) } ". Copy it now. It is shown only once." } (copyable(key)) }
+                    div { p { "This is the key of the " (step.kind.noun) " " bdi { (step.name) } ". Copy it now. It is shown only once." } (copyable(key)) }
                 }
             }
         }

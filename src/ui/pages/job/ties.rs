@@ -20,6 +20,8 @@ pub struct Ties {
     pub deleted: Vec<String>,
     /// The reader may start the job, but not all of its later steps.
     pub is_flow_forbidden: bool,
+    /// The names of the hooks that start the job.
+    pub hooks: Vec<String>,
 }
 
 pub fn has_later_steps(flow: &JobFlow, job: JobId) -> bool {
@@ -81,6 +83,7 @@ impl Ties {
                     (wait)
                 }
             }
+            @if !self.hooks.is_empty() { div { dt { "Hooks" } dd { a href="/ui/hooks" { bdi { (listed(self.hooks.iter().cloned())) } } } } }
             @if spec.priority != 0 { div { dt { "Priority" } dd { (spec.priority) } } }
         }
     }

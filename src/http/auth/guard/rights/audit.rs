@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use crate::auth::guard::checks::EngineGuard;
-use chrono_flow_model::settings::{CALENDAR, LOCK, POLICY, SECRET, TARGET, Users};
+use chrono_flow_model::settings::{CALENDAR, HOOK, HOOK_KEY, LOCK, POLICY, SECRET, TARGET, Users};
 use chrono_flow_model::{AuditObject, AuditRecord, Permit};
 use chrono_flow_store::{Result, StoreError};
 
@@ -79,7 +79,9 @@ impl EngineGuard {
                 Some(run) => self.owns(&run.job_name),
                 None => self.store.run(run).await?.is_some_and(|run| self.owns(&run.job_name)),
             },
-            _ if [LOCK.writer, CALENDAR.writer, SECRET.writer].into_iter().any(changes) => self.owns(&record.object),
+            _ if [LOCK.writer, CALENDAR.writer, SECRET.writer, HOOK.writer, HOOK_KEY.writer].into_iter().any(changes) => {
+                self.owns(&record.object)
+            }
             _ if changes(TARGET.writer) || &*record.action == "test_target" => record.owner().is_some_and(owns_folder),
             _ if changes(POLICY.writer) => record.object.split(" // ").next().is_some_and(owns_folder),
             _ => record.folder().is_some_and(owns_folder),

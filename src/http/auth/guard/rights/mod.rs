@@ -1,8 +1,11 @@
 //! Admins manage tokens and access rules, and owners the tokens of their folders. Everybody may ask what it takes to identify a caller.
 //!
 //! - `audit`: the records that the caller may read.
+//!
+//! `hooks` has the methods for hooks and their keys.
 
 mod audit;
+mod hooks;
 
 use chrono_flow_engine::api::{AuditEnd, EngineError, Requester};
 use chrono_flow_model::rights::actor::looks_like;

@@ -1,0 +1,141 @@
+//! `/hooks`: their settings, their keys, and the calls of their senders.
+
+use std::slice;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use rustix::rand::{GetRandomFlags, getrandom};
+
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::{Request, too_large};
+use chrono_flow_api::documents::settings::check_lock_name;
+use chrono_flow_model::hooks::{Call, CallResult, HookInfo, HookKey, NewHook, Refused, new_key};
+use chrono_flow_model::limits::BODY_BYTES_MAX;
+
+/// After this time, the slowest rate has room again.
+const RETRY_LIMITED_S: u32 = 60;
+
+/// `GET /hooks`
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let mut hooks = context.engine.hooks();
+    complete(&context, &request.headers, &mut hooks).await;
+    let mut response = reply::json(StatusCode::OK, &hooks)?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `GET /hooks/{name}`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let mut response = show(&context, &request.headers, StatusCode::OK, find(&context, request.path_value())?).await?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `PUT /hooks/{name}`
+pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
+    let new = json::read(request.object().await?, &context.present())?;
+    let (status, hook) = save(&context, request.path_value(), new).await?;
+    show(&context, &request.headers, status, hook).await
+}
+
+/// `POST /hook-keys/{name}`
+pub async fn replace_key(context: Arc<Context>, mut request: Request) -> Answer {
+    let key = json::read(request.object_or_none().await?, &context.present())?;
+    let hook = save_key(&context, request.path_value(), key).await?;
+    show(&context, &request.headers, StatusCode::OK, hook).await
+}
+
+/// `DELETE /hooks/{name}`
+pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
+    request.no_body().await?;
+    remove(&context, request.path_value()).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+/// `POST /hooks/{name}`
+pub async fn call(context: Arc<Context>, mut request: Request) -> Answer {
+    let declared = request.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let body = if declared > Some(BODY_BYTES_MAX as u64) { Err(too_large()) } else { request.read_body().await };
+    let body = body.inspect_err(|problem| {
+        let result = match problem.status {
+            StatusCode::PAYLOAD_TOO_LARGE => CallResult::TooLarge,
+            StatusCode::SERVICE_UNAVAILABLE => CallResult::Unavailable,
+            _ => CallResult::Unverified,
+        };
+        context.engine.count_unread_call(request.path_value(), result.because(&problem.detail));
+    })?;
+    let headers = request.headers.iter().map(|(name, value)| (name.to_string(), text_of(value))).collect();
+    let call = Call { headers, key: request.query.one("key")?.map(str::to_owned), body };
+    let answer = context.engine.call_hook(request.path_value(), &call).await.map_err(problem)?;
+    reply::json(if answer.result == CallResult::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK }, &answer)
+}
+
+/// Ids that are not UTF-8 must stay different.
+fn text_of(value: &HeaderValue) -> String {
+    str::from_utf8(value.as_bytes()).map_or_else(|_| value.as_bytes().escape_ascii().to_string(), str::to_owned)
+}
+
+fn problem(Refused { result, reason }: Refused) -> Problem {
+    match result {
+        // The reason would tell a stranger which hooks exist.
+        CallResult::Unverified => {
+            let detail = "there is no such hook, or the key, signature or timestamp is wrong. `chrono-flow hook show` has the reason";
+            Problem::new(StatusCode::UNAUTHORIZED, "unverified", detail).header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))
+        }
+        CallResult::Invalid => Problem::unprocessable("invalid_payload", reason),
+        CallResult::Limited => Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_calls", reason).retry_after(RETRY_LIMITED_S),
+        CallResult::Broken => Problem::new(StatusCode::CONFLICT, "hook_broken", reason),
+        _ => Problem::unavailable(reason),
+    }
+}
+
+pub async fn save(context: &Context, typed: &str, NewHook { hook, key }: NewHook) -> Result<(StatusCode, HookInfo), Problem> {
+    check_lock_name(typed, "name")?;
+    let name = context.engine.hook_to_change(typed).await?;
+    let is_new = context.engine.hook(&name).is_none();
+    let made = (is_new && key.key.is_none()).then(random_key).transpose()?;
+    context.engine.set_hook(&name, hook, key.key.as_deref().or(made.as_deref()), context.caller.requester(None)).await?;
+    Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, HookInfo { key: made, ..find(context, &name)? }))
+}
+
+pub async fn save_key(context: &Context, typed: &str, HookKey { key: given }: HookKey) -> Result<HookInfo, Problem> {
+    let name = context.engine.hook_to_change(typed).await?;
+    let key = given.clone().map_or_else(random_key, Ok)?;
+    context.engine.set_hook_key(&find(context, &name)?, &key, context.caller.requester(None)).await?;
+    Ok(HookInfo { key: given.is_none().then_some(key), ..find(context, &name)? })
+}
+
+pub async fn remove(context: &Context, typed: &str) -> Result<(), Problem> {
+    let hook = find(context, &context.engine.hook_to_change(typed).await?)?;
+    Ok(context.engine.delete_hook(&hook.name, context.caller.requester(None)).await?)
+}
+
+pub fn find(context: &Context, typed: &str) -> Result<HookInfo, Problem> {
+    let found = context.engine.hook(&context.engine.hook_meant(typed));
+    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_hook", format!("there is no hook `{typed}`")))
+}
+
+/// Adds `url` and `calls`.
+pub async fn complete(context: &Context, headers: &HeaderMap, hooks: &mut [HookInfo]) {
+    let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
+    hooks.iter_mut().for_each(|hook| hook.url = context.hooks.url(host, &hook.name));
+    context.engine.add_calls(hooks).await;
+}
+
+async fn show(context: &Context, headers: &HeaderMap, status: StatusCode, mut hook: HookInfo) -> Answer {
+    complete(context, headers, slice::from_mut(&mut hook)).await;
+    reply::json(status, &hook)
+}
+
+fn random_key() -> Result<String, Problem> {
+    let mut random = [0; 32];
+    // Up to 256 bytes are never a partial read (getrandom(2)).
+    getrandom(&mut random, GetRandomFlags::empty()).map_err(Problem::internal)?;
+    Ok(new_key(random))
+}

@@ -1,0 +1,87 @@
+//! The editors of a folder manage its hooks. A key starts a flow, so only somebody who may start that flow gets one.
+
+use crate::auth::guard::checks::{EngineGuard, Outcome};
+use chrono_flow_engine::api::{FlowError, Requester};
+use chrono_flow_model::hooks::{Call, CallResult, Hook, HookAnswer, HookInfo, Refused};
+use chrono_flow_model::settings::{HOOK, HOOK_KEY};
+use chrono_flow_model::text::alike::meant;
+use chrono_flow_model::{Job, JobId, Permit};
+
+impl EngineGuard {
+    /// Without `url` and `calls`, like all reads here.
+    pub fn hooks(&self) -> Vec<HookInfo> {
+        self.engine.read(|engine| engine.hook_names(None)).iter().filter_map(|name| self.hook(name)).collect()
+    }
+
+    pub fn hook(&self, name: &str) -> Option<HookInfo> {
+        self.sees_hook(name).then(|| self.engine.read(|engine| engine.hook(name)))?
+    }
+
+    /// The viewers of a job also learn of the hooks in other folders that start it.
+    pub fn hooks_of(&self, job: JobId) -> Vec<HookInfo> {
+        let names = self.engine.read(|engine| engine.hook_names(Some(job)));
+        let all = names.iter().filter_map(|name| self.engine.read(|engine| engine.hook(name)));
+        all.filter(|it| self.sees_hook(&it.name) || it.job_id.is_some() && self.over_job(job).has(Permit::Inspect)).collect()
+    }
+
+    pub async fn add_calls(&self, hooks: &mut [HookInfo]) {
+        let names = Vec::from_iter(hooks.iter().map(|hook| hook.name.clone()));
+        let mut calls = self.engine.read_async(|engine| engine.hook_calls(&names)).await;
+        hooks.iter_mut().for_each(|hook| hook.calls = calls.remove(&hook.name).unwrap_or_default());
+    }
+
+    /// The stored spelling of a name. The ledger is current afterwards, so a hook that it lacks is new.
+    pub async fn hook_to_change(&self, typed: &str) -> Outcome<String> {
+        self.need_current().await?;
+        let name = self.hook_meant(typed);
+        self.to_change(HOOK, &name).map(|_| name)
+    }
+
+    pub fn hook_meant(&self, typed: &str) -> String {
+        let names = if typed.is_ascii() { Vec::new() } else { self.engine.read(|engine| engine.hook_names(None)) };
+        meant(typed, names.iter().map(String::as_str).filter(|name| self.sees_hook(name))).to_owned()
+    }
+
+    pub fn may_set_hook(&self, name: &str) -> bool {
+        self.to_change(HOOK, name).is_ok()
+    }
+
+    pub async fn set_hook(&self, name: &str, hook: Hook, key: Option<&str>, requester: Requester) -> Outcome<()> {
+        let engine = self.to_change(HOOK, name)?;
+        let job = self.job_for_hook(&hook).await?;
+        engine.set_hook(name, Hook { job: job.spec.name.into(), ..hook }, job.id, key, requester).await
+    }
+
+    pub async fn set_hook_key(&self, info: &HookInfo, key: &str, requester: Requester) -> Outcome<()> {
+        let engine = self.to_change(HOOK_KEY, &info.name)?;
+        self.job_for_hook(&info.hook).await?;
+        engine.set_hook_key(&info.name, key, requester).await
+    }
+
+    pub async fn delete_hook(&self, name: &str, requester: Requester) -> Outcome<()> {
+        self.to_change(HOOK, name)?.delete_hook(name, requester).await
+    }
+
+    /// For everybody: the engine checks the key of the hook.
+    pub async fn call_hook(&self, name: &str, call: &Call) -> Result<HookAnswer, Refused> {
+        self.engine.get().map_err(|_| CallResult::Unavailable.because("this controller is starting"))?.call_hook(name, call).await
+    }
+
+    pub fn count_unread_call(&self, name: &str, refused: Refused) {
+        self.engine.read(|engine| engine.count_unread_call(name, refused));
+    }
+
+    /// The right is checked first, so that a refusal does not tell whether the job exists.
+    async fn job_for_hook(&self, hook: &Hook) -> Outcome<Job> {
+        let name = self.job_meant(&hook.job).await;
+        self.need(self.caller.rights.over_job(&name), Permit::Start, &format!("the job `{name}`"))?;
+        let absent =
+            || FlowError::new("invalid_value", format!("there is no job `{name}`"), "Give the hook a job by its whole name").at("job");
+        let job = self.job_named(&name).ok_or_else(absent)?;
+        self.need_flow(job.id, Permit::Start).await.map(|()| job)
+    }
+
+    fn sees_hook(&self, name: &str) -> bool {
+        self.caller.rights.over_name(name).has(Permit::Inspect)
+    }
+}
