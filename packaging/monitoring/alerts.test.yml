@@ -168,3 +168,21 @@ tests:
             exp_annotations:
               summary: The jobs take 95% of their size limit.
               description: At 100%, nobody can add a job. Delete some, or raise `--max-jobs-mib`.
+
+  - name: due timers wait longer and longer, and those of a busy job only briefly
+    interval: 1m
+    input_series:
+      - series: chrono_flow_job_timers_delay_seconds{job="chrono-flow", instance="a", job_name="remind"}
+        values: 0+60x9
+      - series: chrono_flow_job_timers_delay_seconds{job="chrono-flow", instance="a", job_name="busy"}
+        values: 2x9
+    alert_rule_test:
+      - alertname: ChronoFlowTimersWait
+        eval_time: 5m
+      - alertname: ChronoFlowTimersWait
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: chrono-flow, job_name: remind }
+            exp_annotations:
+              summary: Timers or deliveries of remind have waited for 8m 0s.
+              description: Run `chrono-flow timer list` to see what they wait for.

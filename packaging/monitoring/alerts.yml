@@ -86,3 +86,13 @@ groups:
         annotations:
           summary: The jobs take {{ $value | humanizePercentage }} of their size limit.
           description: At 100%, nobody can add a job. Delete some, or raise `--max-jobs-mib`.
+
+      - alert: ChronoFlowTimersWait
+        expr: max by (job, job_name) (chrono_flow_job_timers_delay_seconds) > 300
+        for: 1m
+        keep_firing_for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Timers or deliveries of {{ $labels.job_name }} have waited for {{ $value | humanizeDuration }}.
+          description: Run `chrono-flow timer list` to see what they wait for.

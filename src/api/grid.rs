@@ -132,7 +132,9 @@ impl Grid {
             } else if columns.len() < columns_max {
                 columns.push(Column { count: it.count, first_due_at: it.first_due_at.unwrap_or(it.due_at), occurrence: it });
             } else {
-                older = Some(it.due_at + 1);
+                // The timers of one instant can fill a grid, and the next one must differ. Only lists have them all.
+                let is_one_instant = columns.first().is_some_and(|newest| newest.occurrence.due_at == it.due_at);
+                older = Some(if is_one_instant { it.due_at } else { it.due_at + 1 });
                 break;
             }
         }

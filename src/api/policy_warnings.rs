@@ -6,7 +6,7 @@ use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::worker::selects;
-use chrono_flow_model::{Code, JobSpec, Policy, Warning};
+use chrono_flow_model::{Code, JobSpec, Warning};
 
 pub fn of_policy(info: &PolicyInfo) -> Vec<Warning> {
     let PolicyInfo { folder, policy, workers, ungranted_workers, .. } = info;
@@ -33,10 +33,6 @@ pub fn of_policy(info: &PolicyInfo) -> Vec<Warning> {
                 Code::LimitExceeded.warn(text, "Nothing is stopped or deleted, but nothing is added until the use is below the limit."),
             );
         }
-    }
-    if policy.timers_max.is_some() {
-        let text = format!("`{}` is stored, but nothing counts against it yet.", field!(Policy, timers_max));
-        found.push(Code::LimitUnused.warn(text, "This version has no timers. One-time jobs count against `jobs_max`."));
     }
     found
 }

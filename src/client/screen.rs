@@ -17,7 +17,7 @@ use chrono_flow_model::input::tree::write;
 use chrono_flow_model::text::{visible, visible_json};
 use chrono_flow_platform::os::clock;
 
-use super::failure::Failure;
+use super::failure::{Failure, Outcome};
 use super::progress::{self, Progress};
 use super::times;
 
@@ -138,6 +138,22 @@ impl Screen {
         let told = failure.to_string();
         let told: Vec<_> = told.split('\n').map(visible).collect();
         let _ = progress::aside(|| writeln!(io::stderr(), "{on}error:{off} {}{colon}{}", visible(what), told.join("\n")));
+    }
+
+    /// Does something with each of several objects. Reports all failures, and returns the exit code of the first one.
+    pub fn each(&self, names: &[String], mut act: impl FnMut(&str) -> Result<(), Failure>) -> Outcome {
+        let mut first = None;
+        for name in names {
+            match act(name) {
+                Ok(()) => {}
+                Err(Failure::Closed) => return Err(Failure::Closed),
+                Err(failure) => {
+                    self.complain_about(name, &failure);
+                    first.get_or_insert(failure.exit_code());
+                }
+            }
+        }
+        Ok(first.unwrap_or(0))
     }
 
     /// Asks a question. No answer means no.

@@ -142,6 +142,11 @@ pub fn parameters(values: &Values) -> Markup {
     }
 }
 
+/// The key of the timer or delivery that a run belongs to.
+pub fn key(key: Option<&str>) -> Markup {
+    html! { @if let Some(key) = key { "key " code.parameters { bdi { (key) } } " " } }
+}
+
 /// A mark with its label.
 pub fn mark(class: &str, word: &str) -> Markup {
     let name = if class == "ready" { "succeeded" } else { class };

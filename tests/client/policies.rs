@@ -164,7 +164,7 @@ fn admins_and_authors_hear_that_no_worker_qualifies() {
     let teams = Teams { server: place.start_with(&["--label", "team=a"], &[]), place };
     let admin = teams.admin();
     let team = teams.caller(&[("editor", "a/b")]);
-    let codes = ["[policy_without_worker]", "[label_not_granted]", "[limit_unused]"];
+    let codes = ["[policy_without_worker]", "[label_not_granted]"];
     has(admin.set_policy("a", json!({"workers": {"team": "a"}, "timers_max": 5})), &codes);
     has(admin.types("folder policy a runs_max=1", 0), &codes);
     has(admin.get("/ui/policy?folder=a").text, &codes);

@@ -150,6 +150,9 @@ fn metrics_of_the_leader_are_valid_and_include_all_names_in_alerts_dashboard_and
     eventually("the run is counted", || {
         api.get("/metrics").text.contains("chrono_flow_runs_total{reason=\"\",state=\"succeeded\"} 1").then_some(())
     });
+    let timed = api.create_manual("timed/job", "true");
+    api.call("PATCH", "/folders/timed", &[], Some(r#"{"policy": {"timers_max": 1}}"#)).expect(200);
+    api.call("PUT", &format!("/jobs/{}/timers/one", timed["id"]), &[], Some(r#"{"at": "in 1d"}"#)).expect(201);
     let text = metrics_with_calendars(&api);
     let mut lint = Command::new("promtool").args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     lint.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();

@@ -51,6 +51,7 @@ summaries! {
         job_name: String,
         trigger: Open<Trigger>,
         retry_of: Option<RunId>,
+        key: Option<String>,
         scheduled_at: UnixMs,
         // Release 2 does not send it.
         #[serde(default)]
@@ -87,6 +88,7 @@ summaries! {
         run_id: RunId,
         flow_id: Option<RunId>,
         is_manual: bool,
+        key: Option<String>,
         is_partial: bool,
         is_repaired: bool,
         parameters: BTreeMap<String, String>,

@@ -19,7 +19,8 @@ pub fn warning(job: &Job, around: &dyn Around, now: UnixMs) -> Option<Warning> {
 }
 
 fn unscheduled(root: &Job) -> Option<Warning> {
-    let text = format!("`finish_by` is never judged, because `{}` has no schedule, and manual runs don't count.", root.spec.name);
+    let text =
+        format!("`finish_by` is never judged, because `{}` has no schedule, and manual runs and timers don't count.", root.spec.name);
     (root.spec.schedule.is_none() && root.spec.at.is_none())
         .then(|| Code::DeadlineUnused.warn(text, "Add a schedule, or use `notify.overdue_after_s`."))
 }

@@ -2,7 +2,7 @@
 //!
 //! - `command`, `check` and `export` are the commands.
 //! - `files` reads the documents, and `existing` the objects on the server. `send` sends the steps.
-//! - `summary` counts the results, and `report` limits the messages.
+//! - `summary` counts the results, and `report` limits the messages. `timers` finds the steps that need `--force`.
 //!
 //! Objects are deleted only if every file was read, and every document was valid and applied. Otherwise, an object could be deleted because
 //! its document is invalid.
@@ -15,6 +15,7 @@ mod files;
 mod report;
 mod send;
 mod summary;
+mod timers;
 
 pub use check::{check, schema};
 pub use command::apply;

@@ -29,6 +29,7 @@ use super::find_job::Found;
 use super::runs::describe::{due, occurrence_line, work_took};
 use super::runs::occurrences::history;
 use super::runs::start::{self, Shows};
+use super::runs::timers;
 use super::runs::waiting::selects_nobody;
 use super::schedules;
 
@@ -68,7 +69,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             }
             written(api, screen, "created", &api.call(&Ask::send("POST", "/jobs", Some(Value::Object(body))).idempotent())?)
         }
-        JobCommand::Edit { job, name, fields, unset, file } => {
+        JobCommand::Edit { job, name, fields, unset, file, force } => {
             let mut patch = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
             let mut flags = fields.0;
             flags.extend(name.map(|name| (field!(JobSpec, name).to_owned(), json!(name))));
@@ -76,13 +77,14 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             unset.iter().try_for_each(|path| job_fields::unset(&mut patch, path))?;
             let found = Found::look_up(api, &job)?;
             check_unset(&unset, found.answer.read()?)?;
+            let path = found.path() + if force { "?force=true" } else { "" };
             if file.is_none() && patch.is_empty() {
-                edit(api, screen, &found)
+                edit(api, screen, &found, &path)
             } else {
-                written(api, screen, "changed", &api.call(&found.guard(Ask::send("PATCH", found.path(), Some(Value::Object(patch)))))?)
+                written(api, screen, "changed", &api.call(&found.guard(Ask::send("PATCH", path, Some(Value::Object(patch)))))?)
             }
         }
-        JobCommand::Delete { jobs, yes, force } => each(screen, &jobs, |job| delete(api, screen, job, yes, force)),
+        JobCommand::Delete { jobs, yes, force } => screen.each(&jobs, |job| delete(api, screen, job, yes, force)),
         JobCommand::Run { job, idempotency_key, parameters, flow, wait, retries, quiet } => {
             let parameters = start::read_pairs("--parameter", &parameters)?;
             let shows = if retries { Shows::Retries } else { Shows::of(wait, quiet) };
@@ -253,7 +255,12 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
             Err(older) if older.is("unknown_parameter") => None,
             last => last?.map(|last| format!("{}\nrun {}", occurrence_line(screen, &last), last.run_id)),
         };
-        let more = [("last_occurrence", or_empty(last)), ("exceptions", exceptions.join("\n")), ("clock changes", changes.join("\n"))];
+        let more = [
+            ("last_occurrence", or_empty(last)),
+            ("timers", or_empty(timers::queue(api, found).map(|queue| queue.in_words()))),
+            ("exceptions", exceptions.join("\n")),
+            ("clock changes", changes.join("\n")),
+        ];
         screen.details(&details.chain(deadline(api, found).map(|text| ("deadline", text))).chain(more).collect::<Vec<_>>())
     })
 }
@@ -350,7 +357,7 @@ fn warn_of_pending(pending: u32) {
 }
 
 /// Opens the job in the user's editor, and sends the result to the server.
-fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
+fn edit(api: &Api, screen: &Screen, found: &Found, path: &str) -> Outcome {
     let before = job_fields::document(&found.answer.read()?)?;
     let mut draft = Draft::new(&before)?;
     loop {
@@ -365,7 +372,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         let outcome = job_fields::parse(&edited).map_err(Failure::Failed).and_then(|mut job| {
             job.retain(|_, value| !value.is_null());
             // Fields that are missing in the document get their defaults.
-            api.call(&found.guard(Ask::send("PUT", found.path(), Some(Value::Object(job)))))
+            api.call(&found.guard(Ask::send("PUT", path, Some(Value::Object(job)))))
         });
         match outcome {
             Ok(answer) => return written(api, screen, "changed", &answer),
@@ -386,22 +393,6 @@ fn keep(draft: &mut Draft, failure: Failure) -> Outcome {
     Err(failure)
 }
 
-/// Does something with each of several jobs. Reports all failures, and returns the exit code of the first one.
-fn each(screen: &Screen, jobs: &[String], mut act: impl FnMut(&str) -> Result<(), Failure>) -> Outcome {
-    let mut first = None;
-    for job in jobs {
-        match act(job) {
-            Ok(()) => {}
-            Err(Failure::Closed) => return Err(Failure::Closed),
-            Err(failure) => {
-                screen.complain_about(job, &failure);
-                first.get_or_insert(failure.exit_code());
-            }
-        }
-    }
-    Ok(first.unwrap_or(0))
-}
-
 fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool) -> Result<(), Failure> {
     let found = Found::look_up(api, job)?;
     if !is_sure && screen.can_ask() && !screen.ask(&format!("Delete {}?", found.shown())) {
@@ -410,9 +401,13 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool)
     }
     // The refusal names the jobs that depend on it.
     let answer = match api.delete(found.path(), "no_such_job") {
-        Err(Failure::Refused(problem)) if is_forced && problem.code == "has_children" => {
+        Err(Failure::Refused(problem)) if is_forced && matches!(&*problem.code, "has_children" | "has_timers") => {
+            let queue = timers::queue(api, &found);
             let answer = api.delete(found.path() + "?force=true", "no_such_job")?;
-            warn_of_orphans(problem.named_by, &found.answer.read()?);
+            warn(queue.map(|queue| format!("this has dropped {}", queue.size_in_words())).as_slice());
+            if problem.code == "has_children" {
+                warn_of_orphans(problem.named_by, &found.answer.read()?);
+            }
             answer
         }
         answer => answer?,
@@ -434,7 +429,7 @@ fn warn_of_orphans(names: Vec<String>, deleted: &Listed) {
 
 fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) -> Outcome {
     let mut documents = Vec::new();
-    let code = each(screen, jobs, |job| {
+    let code = screen.each(jobs, |job| {
         let found = Found::look_up_or_suggest(api, job, if is_enabled { "folder resume" } else { "folder pause" })?;
         let change = Ask::send("PATCH", found.path(), Some(json!({field!(JobSpec, is_enabled): is_enabled})));
         // Pausing is idempotent.

@@ -17,8 +17,9 @@ pub fn policies(ledger: &Ledger, job: Option<&str>, workers: impl FnOnce() -> Ve
     let mut all = Vec::new();
     for (folder, policy) in found {
         let jobs = ledger.jobs_in(folder);
+        let timers = ledger.timers_in(folder);
         let runs = policy.runs_max.map(|_| ledger.runs_in(folder).into());
-        let mut info = PolicyInfo { folder: folder.to_owned(), policy: policy.clone(), jobs, runs, ..PolicyInfo::default() };
+        let mut info = PolicyInfo { folder: folder.to_owned(), policy: policy.clone(), jobs, timers, runs, ..PolicyInfo::default() };
         if !info.policy.workers.is_empty() {
             add_workers(ledger, &mut info, &workers);
         }

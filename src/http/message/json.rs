@@ -47,11 +47,15 @@ pub fn merge(target: &mut Map<String, Value>, patch: Map<String, Value>) {
 }
 
 /// Reads an object by the schema of a type.
-pub fn read<T: DeserializeOwned + JsonSchema>(mut object: Map<String, Value>, now: &jiff::Zoned) -> Result<T, Problem> {
-    let schema = form::schema_of::<T>();
-    fields::normalize(&schema, &mut object, now)?;
+pub fn read<T: DeserializeOwned + JsonSchema>(object: Map<String, Value>, now: &jiff::Zoned) -> Result<T, Problem> {
+    read_by(&form::schema_of::<T>(), object, now)
+}
+
+/// Like `read`, for frequent requests, which keep their schema.
+pub fn read_by<T: DeserializeOwned>(schema: &Value, mut object: Map<String, Value>, now: &jiff::Zoned) -> Result<T, Problem> {
+    fields::normalize(schema, &mut object, now)?;
     let value = Value::Object(object);
-    form::check(&schema, &value, "")?;
+    form::check(schema, &value, "")?;
     serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body is not valid: {error}")))
 }
 

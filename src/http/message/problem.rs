@@ -181,7 +181,7 @@ impl From<EngineError> for Problem {
             }
             EngineError::Flow(error) => {
                 let status = match (error.code, &error.field) {
-                    ("no_flow" | "no_such_calendar" | "no_such_skip" | "no_such_backfill", None) => StatusCode::NOT_FOUND,
+                    ("no_flow" | "no_such_calendar" | "no_such_skip" | "no_such_timer" | "no_such_backfill", None) => StatusCode::NOT_FOUND,
                     (_, Some(_)) => StatusCode::UNPROCESSABLE_ENTITY,
                     (_, None) => StatusCode::CONFLICT,
                 };

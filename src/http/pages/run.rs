@@ -14,7 +14,7 @@ use crate::why::is_worth_resuming;
 use chrono_flow_model::{
     BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState,
 };
-use chrono_flow_store::RunFilter;
+use chrono_flow_store::{RunFilter, RunSelection};
 use chrono_flow_ui::pages::run::{Excerpt, day};
 use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
 
@@ -119,7 +119,9 @@ async fn of_instant(context: &Context, run: &Run) -> Vec<Run> {
         return Vec::new();
     }
     let filter = RunFilter { job: Some(run.job_id), states: Vec::new(), since: Some(run.scheduled_at), until: Some(run.scheduled_at + 1) };
-    history::page(&context.store, &context.engine, &filter, None, ATTEMPTS_MAX).await.map(|page| page.runs).unwrap_or_default()
+    // Many timers can have one instant.
+    let selection = RunSelection { key: run.key.clone(), ..RunSelection::of(filter) };
+    history::select(&context.store, &context.engine, &selection, None, ATTEMPTS_MAX).await.map(|page| page.runs).unwrap_or_default()
 }
 
 /// The open run before this one, if `overlap` lets this one wait for it.

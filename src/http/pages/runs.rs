@@ -21,7 +21,7 @@ use chrono_flow_ui::{self as ui, RunsPage};
 use super::jobs::health;
 use super::visit::Visit;
 
-pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "trigger", "since", "until", "backfill", "cursor"];
+pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "trigger", "since", "until", "backfill", "key", "cursor"];
 
 /// How many runs a page shows.
 const RUNS_SHOWN: u32 = 100;
@@ -43,7 +43,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let word = |name: &str| typed(name).map(str::trim);
     let (show, text, job, folder, worker) = (word("show")?, typed("text")?, typed("job")?, typed("folder")?, typed("worker")?);
     let (trigger, since, until, backfill) = (word("trigger")?, word("since")?, word("until")?, word("backfill")?);
-    let filters = Filters { text, job, folder, worker, trigger, since, until, backfill };
+    let filters = Filters { text, job, folder, worker, trigger, since, until, backfill, key: word("key")? };
     match context.refreshes.share(visit.refresh_key(&request), content(&visit, show, filters, query.one("cursor")?)).await {
         Ok(main) => visit.show("runs", "Runs", &main),
         // The form keeps all input.

@@ -43,13 +43,13 @@ fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Resul
             _ => Ok(()),
         };
     }
-    let job = match route.pattern {
+    let name = match route.pattern {
         _ if context.caller.rights.over_all().has(needed) => None,
-        pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value),
-        pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job(JobId(id))),
+        pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value).map(|job| job.spec.name),
+        pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job_names(&[JobId(id)]).pop()),
         _ => None,
     };
-    match job.map(|job| job.spec.name).filter(|name| !context.caller.rights.over_job(name).has(needed)) {
+    match name.filter(|name| !context.caller.rights.over_job(name).has(needed)) {
         Some(name) => Err(Problem::forbidden(format!("this needs {} on the job `{name}`", needed.in_words()))),
         None => Ok(()),
     }

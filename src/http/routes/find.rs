@@ -10,7 +10,7 @@ use super::pages::PAGES;
 use super::route::Route;
 
 /// The values that may contain slashes. Each is the end of its pattern. Clients send `%2F`, but nginx decodes that if it removes a prefix.
-const WITH_SLASHES: [&str; 4] = ["{name}", "{path}", "{rule}", "{person}"];
+const WITH_SLASHES: [&str; 5] = ["{name}", "{key}", "{path}", "{rule}", "{person}"];
 
 /// The routes of the API, and then the pages.
 pub fn all() -> impl Iterator<Item = &'static Route> + Clone {

@@ -12,6 +12,7 @@ use super::flow::{explain_absent_step, explain_deleted_links, parents};
 use super::occurrence::explain_occurrence;
 use super::pause::{explain_folder_pause, who_paused};
 use super::run::explain_run;
+use super::timers::explain_timers;
 
 /// Explains why the job ran, or did not run, at the instant of the facts.
 pub fn explain(facts: &Facts) -> Explanation {
@@ -28,6 +29,7 @@ pub fn explain(facts: &Facts) -> Explanation {
     }
     explain_days(facts, &mut explanation);
     explain_occurrence(facts, &mut explanation);
+    explain_timers(facts, &mut explanation);
     explanation
 }
 
@@ -43,8 +45,9 @@ fn explain_history(facts: &Facts) -> Explanation {
         backfill: None,
         occurrence: None,
     };
-    // Manual runs, retries and members of flows use the newest revision, even before that is in force for the schedule.
-    let manual = facts.run().filter(|run| matches!(run.trigger, Trigger::Manual | Trigger::Retry) || run.flow.is_some());
+    // Manual runs, timers, retries and members of flows use the newest revision, even before that is in force for the schedule.
+    let manual =
+        facts.run().filter(|run| matches!(run.trigger, Trigger::Manual | Trigger::Retry) || run.flow.is_some() || run.key.is_some());
     let used = manual.and_then(|run| facts.records.iter().find(|record| record.revision == run.job_revision));
     let Some(record) = used.or_else(|| facts.as_step()).or_else(|| facts.in_force(facts.at)) else {
         let first = facts.records.last().map_or(facts.at, |record| record.effective_from);
@@ -108,6 +111,7 @@ fn explain_absence(facts: &Facts, explanation: &mut Explanation, job: &Job, agen
             "It was due, but the history has no run for this time. The history is already deleted, or not written yet.".to_owned();
     } else {
         explanation.answer = match (job.spec.schedule.is_some(), job.spec.at) {
+            (false, None) if facts.timers.queue.is_some() => "The job has no schedule, and no timer for that time.".to_owned(),
             (false, None) => "The job has no schedule. It runs only when somebody starts it.".to_owned(),
             (false, Some(at)) => format!("It was not due at that time. The job runs once, at {at}."),
             (true, _) => "It was not due at that time.".to_owned(),

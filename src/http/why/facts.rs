@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chrono_flow_api::views::jobs::timers::{TimerQueueView, TimerView};
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
@@ -55,6 +56,19 @@ pub struct Facts {
     pub days: Days,
     /// The run of a backfill for which the run of the instant waits.
     pub held_by: Option<Run>,
+    pub timers: Timers,
+}
+
+/// The facts about the timers and deliveries of a job.
+#[derive(Default)]
+pub struct Timers {
+    pub queue: Option<TimerQueueView>,
+    /// The first one of the time in question that has not started.
+    pub waiting: Option<TimerView>,
+    /// Whether that time has occurrences of others than the explained one.
+    pub has_others: bool,
+    /// The number that have ended with work left.
+    pub undone: u64,
 }
 
 /// The facts from the agenda of a job.
@@ -99,6 +113,10 @@ impl Facts {
     /// Whether somebody has started the first attempt.
     pub fn is_by_hand(&self) -> bool {
         self.runs.iter().any(|run| run.trigger == Trigger::Manual && self.is_about(run))
+    }
+
+    pub fn has_fire_or_run(&self) -> bool {
+        self.due().is_some() || self.days.moved.is_some() || self.single_run().is_some()
     }
 
     /// The run that was due at this instant. If the instant is a whole minute, any run within it.
@@ -157,7 +175,7 @@ impl Facts {
 
     /// Drops the rows that a wrong clock has left, for a job that no longer waits (PROTOCOL H5). Notes if the instant has two fates.
     pub fn drop_forgiven(&mut self, horizon: UnixMs) {
-        let is_fate = |run: &&Run| self.is_about(run) && run.trigger != Trigger::Manual && run.attempt == 1;
+        let is_fate = |run: &&Run| self.is_about(run) && run.trigger != Trigger::Manual && run.key.is_none() && run.attempt == 1;
         let is_ahead = |run: &Run| run.finished_at.is_some_and(|at| at > horizon);
         let mut fates: Vec<Run> = self.runs.iter().filter(is_fate).cloned().collect();
         let has_one_ahead = fates.iter().any(is_ahead);

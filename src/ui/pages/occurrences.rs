@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{icon, mark, number, parameters, prose};
+use crate::widgets::{icon, key, mark, number, parameters, prose};
 use chrono_flow_api::grid::folds;
 use chrono_flow_model::fates::step_of;
 use chrono_flow_model::runs::ending::{capital, note, span};
@@ -117,7 +117,7 @@ pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup 
                         td { a.name href={ "/ui/runs/" (it.run_id) } { time { (clock.with_day(it.due_at)) } } }
                         td {
                             (result(it.verdict()))
-                            @if it.is_repaired { span.muted { " · repair" } } @else if it.is_manual { span.muted { " · manual" } }
+                            @if it.is_repaired { span.muted { " · repair" } } @else if it.is_manual && it.key.is_none() { span.muted { " · manual" } }
                         }
                         td.num { (took(it).unwrap_or_default()) }
                         td.say {
@@ -126,7 +126,7 @@ pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup 
                             @if let Some(date) = it.date.filter(|date| *date != clock.date(it.due_at)) { "For the day " (date.to_string()) ". " }
                             @if let Some(from) = it.moved_from { "Moved from " (clock.when(from)) ". " }
                             @if let Some(note) = note { (prose(&note)) " " } @else if it.cause.is_some() { (prose(&it.text)) " " }
-                            (parameters(&it.parameters))
+                            (key(it.key.as_deref())) (parameters(&it.parameters))
                         }
                     }
                 }

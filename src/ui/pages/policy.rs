@@ -14,7 +14,7 @@ pub const LIMITS: [(&str, &str, &str); 4] = [
     (field!(Policy, runs_max), "Runs at once", "Further runs wait. A lower number stops no running command."),
     (field!(Policy, jobs_max), "Jobs", "Further jobs are refused. A lower number deletes none."),
     (field!(Policy, priority_max), "Highest priority", "With 0, no job of this folder goes before ordinary jobs."),
-    (field!(Policy, timers_max), "Timers", "It is stored, but nothing counts against it yet."),
+    (field!(Policy, timers_max), "Timers", "Further timers and calls of hooks are refused. A lower number deletes none."),
 ];
 
 pub fn address(folder: &str) -> String {

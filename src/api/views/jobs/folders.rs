@@ -56,6 +56,8 @@ pub struct PolicyInfo {
     pub policy: Policy,
     /// The jobs that count against `jobs_max`.
     pub jobs: u64,
+    /// The timers and deliveries that count against `timers_max`.
+    pub timers: u64,
     /// The runs that count against `runs_max`. null: this policy has none.
     pub runs: Option<u64>,
     /// The connected workers that this policy and those above it allow, with their labels. null: this policy has no `workers`.
@@ -92,7 +94,7 @@ impl PolicyInfo {
         let all = [
             (field!(Policy, runs_max), runs_max.map(i64::from), self.runs),
             (field!(Policy, jobs_max), jobs_max.map(i64::from), Some(self.jobs)),
-            (field!(Policy, timers_max), timers_max.map(i64::from), None),
+            (field!(Policy, timers_max), timers_max.map(i64::from), Some(self.timers)),
             (field!(Policy, priority_max), priority_max.map(i64::from), None),
         ];
         all.into_iter().filter_map(|(field, max, used)| Some(Limit { field, max: max?, used }))

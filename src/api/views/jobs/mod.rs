@@ -1,12 +1,13 @@
 //! Jobs, and their next runs.
 //!
 //! - `batch`: several new jobs in one request. `shown_spec`: leaves the unused newer fields out of a job. `plan`: coming runs.
-//! - `folders`: their settings, and the use of their policies.
+//! - `folders`: their settings, and the use of their policies. `timers`: later runs.
 
 pub mod batch;
 pub mod folders;
 pub mod plan;
 pub mod shown_spec;
+pub mod timers;
 
 use std::borrow::Cow;
 use std::sync::LazyLock;

@@ -71,7 +71,7 @@ fn flow_state(api: &Api, member: &Member) -> Option<Open<RunState>> {
 
 /// Prints all fields, including those of a newer server.
 fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
-    let first = fields!(Run, id, job_id, job_name, state, reason, exit_code, signal, error, trigger, parameters, scheduled_at);
+    let first = fields!(Run, id, job_id, job_name, state, reason, exit_code, signal, error, trigger, key, parameters, scheduled_at);
     let is_instant = |name: &str| name.ends_with("_at") || fields!(Run, skipped_from, moved_from).contains(&name);
     answer.show(screen, |run: Map<String, Value>| {
         let names = first.into_iter().chain(run.keys().map(String::as_str).filter(|name| !first.contains(name)));

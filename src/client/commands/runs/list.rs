@@ -103,7 +103,7 @@ fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
             or_empty(took(run).map(times::span)),
             or_empty(cpu(run)),
             or_empty(memory(run)),
-            run.trigger.to_string(),
+            run.trigger.to_string() + &or_empty(run.key.as_ref().map(|key| format!(" ({key})"))),
             or_empty(run.worker_id.as_ref()),
             pairs(&run.parameters),
             if folded == 0 { reasons(run) } else { format!("idle, {} times (-o wide lists them)", folded + 1) },

@@ -4,6 +4,7 @@
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
 //! - `selection`: the filters of `list` and `grep`. `waiting`: the progress of a run.
 //! - `flows`: the commands for whole flows. `member`: the place of a run in one. `occurrences`: their history and repairs.
+//! - `timers`: `chrono-flow timer …`
 
 mod command;
 pub mod describe;
@@ -17,6 +18,7 @@ pub mod occurrences;
 mod selection;
 pub mod start;
 mod terminal;
+pub mod timers;
 pub mod waiting;
 
 pub use command::run;

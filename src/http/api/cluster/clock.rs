@@ -26,7 +26,7 @@ pub async fn wait(context: &Context) -> Result<ClockWaitView, Problem> {
     let filter = RunFilter { states: RunState::launched(), since: Some(now), ..RunFilter::default() };
     let mut page = history::page(&context.store, &context.engine, &filter, None, RUNS_MAX).await?;
     // Manual runs are not repeated, and jobs that were created after the jump don't wait.
-    page.runs.retain(|run| run.trigger != Trigger::Manual);
+    page.runs.retain(|run| run.trigger != Trigger::Manual && run.key.is_none());
     page.runs.retain(|run| context.engine.job(run.job_id).is_some_and(|job| job.effective_from >= run.scheduled_at));
     let is_complete = page.next.is_none() && !page.is_from_ledger;
     Ok(ClockWaitView { now, until: Some(wait.until), jobs: wait.jobs, runs: page.runs, is_complete })

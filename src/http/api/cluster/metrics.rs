@@ -10,6 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
+use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
 use chrono_flow_model::{BackfillState, LockInfo, Permit, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;
@@ -32,6 +33,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
         .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
         .and_then(|()| gauges.locks(&measures.locks))
         .and_then(|()| if measures.is_leader { gauges.policies(&context.engine.policies(None)) } else { Ok(()) })
+        .and_then(|()| if measures.is_leader { gauges.timers(&context) } else { Ok(()) })
         .and_then(|()| gauges.calendars(&measures))
         .and_then(|()| gauges.jobs(&measures));
     told.map_err(Problem::internal)?;
@@ -150,7 +152,33 @@ impl Gauges {
         by_folder("chrono_flow_folder_runs_limit", "The runs_max of the folder.", |it| it.policy.runs_max.map(f64::from))?;
         by_folder("chrono_flow_folder_jobs", "Jobs in a folder with a policy.", |it| Some(it.jobs as f64))?;
         by_folder("chrono_flow_folder_jobs_limit", "The jobs_max of the folder.", |it| it.policy.jobs_max.map(f64::from))?;
+        by_folder("chrono_flow_folder_timers", "Timers and deliveries in a folder with a policy.", |it| Some(it.timers as f64))?;
+        by_folder("chrono_flow_folder_timers_limit", "The timers_max of the folder.", |it| it.policy.timers_max.map(f64::from))?;
         by_folder("chrono_flow_folder_workers", "Connected workers that the policy allows.", |it| Some(it.workers.as_ref()?.len() as f64))
+    }
+
+    fn timers(&self, context: &Context) -> Registered {
+        let mut queues = context.engine.timer_queues(None);
+        let size = |queue: &TimerQueueView| (queue.timers + queue.deliveries) as f64;
+        self.one("chrono_flow_timers", "Timers and deliveries that have not ended.", queues.iter().fold(0.0, |sum, it| sum + size(it)))?;
+        if let Some(count) = context.engine.timer_memory() {
+            self.one(
+                "chrono_flow_timers_remembered",
+                "Ended timers, deliveries and requests that are kept to detect repeats.",
+                count as f64,
+            )?;
+        }
+        // The longest waits come first.
+        queues.sort_by_key(|queue| queue.next_at.unwrap_or(UnixMs::MAX));
+        queues.truncate(context.settings.metrics_jobs_max);
+        let by_job = |name: &str, help: &str, value: &dyn Fn(&TimerQueueView) -> f64| {
+            self.by(name, help, "job_name", queues.iter().map(|queue| (queue.job_name.as_str(), value(queue))))
+        };
+        let now = context.now_to_show();
+        by_job("chrono_flow_job_timers", "The timers and deliveries of the job that have not ended.", &size)?;
+        by_job("chrono_flow_job_timers_due", "Those that are due, and that no worker has got.", &|queue| queue.due as f64)?;
+        let delay = |queue: &TimerQueueView| queue.next_at.map_or(0, |at| now.since(at).max(0)) as f64 / 1_000.0;
+        by_job("chrono_flow_job_timers_delay_seconds", "How long the first of those has been due.", &delay)
     }
 
     fn calendars(&self, measures: &Measures) -> Registered {

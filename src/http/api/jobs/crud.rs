@@ -28,7 +28,7 @@ use chrono_flow_store::{JobFilter, RunFilter};
 
 use super::sorting;
 
-const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
+pub(super) const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
 /// How often a patch is retried if somebody else changes the job at the same time.
 const PATCH_ATTEMPTS_MAX: u32 = 5;
 /// The same for all repetitions of a request together.
@@ -68,7 +68,8 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let spec = job_json::parse(&object, None, context.reading())?;
-    change(&context, context.caller.requester(request.key()?), JobChange::Create(spec)).await
+    let created = context.engine.change(JobChange::Create(spec), context.caller.requester(request.key()?)).await?;
+    answer_changed(&context, created, None).await
 }
 
 /// `GET /jobs/{id}`
@@ -113,7 +114,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
     let expected = expected(tags.as_ref(), &object, &current);
-    let changed = context.engine.change(JobChange::Replace { id, expected, spec }, requester).await?;
+    let changed = context.engine.change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester).await?;
     answer_changed(&context, changed, Some(&current.spec.name)).await
 }
 
@@ -143,7 +144,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
         if let Some(known) = context.engine.job(id).filter(|_| attempt == 1)
             && let Ok(change) = patched(&known, true)
         {
-            outcome = Some(context.engine.change(change, requester.clone()).await);
+            outcome = Some(context.engine.change_or_force(change, is_forced(&request)?, requester.clone()).await);
             if matches!(outcome, Some(Err(EngineError::Forbidden(_) | EngineError::Conflict(_))))
                 && lookup::load(&context, id).await?.0.revision != known.revision
             {
@@ -154,7 +155,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             Some(outcome) => outcome,
             None => {
                 let (current, is_current) = lookup::load(&context, id).await?;
-                context.engine.change(patched(&current, is_current)?, requester).await
+                context.engine.change_or_force(patched(&current, is_current)?, is_forced(&request)?, requester).await
             }
         };
         match outcome {
@@ -190,7 +191,8 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
         };
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
-    change(&context, requester, JobChange::PutByName { expected, spec }).await
+    let changed = context.engine.change_or_force(JobChange::PutByName { expected, spec }, is_forced(&request)?, requester).await?;
+    answer_changed(&context, changed, None).await
 }
 
 /// `DELETE /jobs/{id}`
@@ -203,10 +205,8 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
         check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
         revision = expected(tags.as_ref(), &Map::new(), &current);
     }
-    let change = match request.query.boolean("force")? {
-        Some(true) => JobChange::ForceDelete { id, expected: revision },
-        _ => JobChange::Delete { id, expected: revision },
-    };
+    let change =
+        if is_forced(&request)? { JobChange::ForceDelete { id, expected: revision } } else { JobChange::Delete { id, expected: revision } };
     let changed = context.engine.change(change, requester).await?;
     match changed.pending {
         0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
@@ -230,8 +230,8 @@ fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> 
     is_named.then_some(current.revision)
 }
 
-async fn change(context: &Context, requester: Requester, change: JobChange) -> Answer {
-    answer_changed(context, context.engine.change(change, requester).await?, None).await
+fn is_forced(request: &Request) -> Result<bool, Problem> {
+    Ok(request.query.boolean("force")? == Some(true))
 }
 
 async fn answer_changed(context: &Context, changed: Changed, old_name: Option<&str>) -> Answer {

@@ -33,8 +33,8 @@ impl EngineGuard {
 
     /// The permits on an existing or deleted job.
     pub(super) fn over_job(&self, id: JobId) -> Permits {
-        match self.engine.read(|engine| engine.job(id)) {
-            Some(job) => self.caller.rights.over_job(&job.spec.name),
+        match self.engine.read(|engine| engine.job_names(&[id])).pop() {
+            Some(name) => self.caller.rights.over_job(&name),
             None => self.caller.rights.over_all(),
         }
     }

@@ -22,9 +22,15 @@ const CHECKS_AT_ONCE: usize = 64;
 
 impl EngineGuard {
     pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
+        self.change_or_force(change, false, requester).await
+    }
+
+    /// A forced change may make the parameters of timers invalid.
+    pub async fn change_or_force(&self, change: JobChange, is_forced: bool, requester: Requester) -> Outcome<Changed> {
         let mut change = self.allowed_change(self.respelled(change).await?).await?;
         let changed = match self.need_ties(&mut change).await? {
             Some(unchanged) => unchanged,
+            None if is_forced => self.engine.get()?.change_by_force(change, requester).await.map_err(|error| self.show_error(error))?,
             None => self.engine.get()?.change(change, requester).await.map_err(|error| self.show_error(error))?,
         };
         Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })

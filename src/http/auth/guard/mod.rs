@@ -6,6 +6,7 @@
 //! - `flows` has those for flows and locks, and checks the edges and locks of a job.
 //! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
 //! - `history` has `StoreGuard`, which only reads. `secrets` has the methods for stored secrets.
+//! - `timers` has those for timers.
 //!
 //! Invariants:
 //! - The current folder of a job counts, according to the ledger, not the folder in the request. To move a job, the caller needs the right
@@ -29,8 +30,10 @@ mod rights;
 mod runs;
 mod secrets;
 mod spellings;
+mod timers;
 mod workers;
 
 pub use checks::EngineGuard;
 pub use history::StoreGuard;
 pub use rights::AuditPage;
+pub use timers::TimerCursor;

@@ -19,7 +19,7 @@ use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;
 
-use super::{backfill, confirm, repair, start};
+use super::{backfill, confirm, repair, start, timers};
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
@@ -61,6 +61,8 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;
             context.engine.skip(job()?, Some(at), action == "undo_skip", context.caller.requester(None)).await?;
         }
+        ("repeat_timers", None) => return timers::undone::repeat(&visit, job()?, form).await,
+        ("dismiss_timers", None) => return timers::undone::dismiss(&visit, job()?, form).await,
         ("backfill", None) => return backfill::start(&visit, job()?, form).await,
         ("pause_backfill", None) => backfill::steer(&context, form, BackfillAction::Pause).await?,
         ("resume_backfill", None) => backfill::steer(&context, form, BackfillAction::Resume).await?,
@@ -146,9 +148,10 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: 
             Err(problem) => failed.push((*id, problem)),
         }
     }
-    // The question did not know of these children: they are new, or in another folder.
-    if !failed.is_empty() && failed.iter().all(|(_, problem)| problem.code == "has_children") {
-        return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, true);
+    // The question did not know of these children or timers: they are new, or in another folder.
+    if !failed.is_empty() && failed.iter().all(|(_, problem)| matches!(problem.code, "has_children" | "has_timers")) && action == "delete" {
+        let are_parents = failed.iter().any(|(_, problem)| problem.code == "has_children");
+        return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, are_parents);
     }
     // The page of a single run says if it is skipped or waits.
     if let ([_], [run]) = (jobs, started.as_slice()) {

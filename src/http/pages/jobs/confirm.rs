@@ -28,7 +28,7 @@ pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
 }
 
 /// Asks for confirmation, with the number of affected jobs. `are_parents`: their deletion was just refused because of their children.
-pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, are_parents: bool) -> Answer {
+pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_parents: bool) -> Answer {
     let has_parameters = |id: &JobId| visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty());
     let (verb, text) = match (action, ids.len()) {
         ("run", _) if ids.iter().any(has_parameters) => {
@@ -48,17 +48,26 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, are_parents: 
     let what = if ids.len() == 1 { "this job".to_owned() } else { format!("these {} jobs", ids.len()) };
     let given = [("do", action.to_owned()), ("sure", "yes".to_owned()), (ui::BACK, back.to_owned())];
     let (mut forced, mut children) = (Vec::new(), BTreeSet::new());
+    let mut dropped = Vec::new();
     for id in ids.iter().filter(|_| action == "delete") {
         let own = visit.context.engine.dependants(*id);
-        forced.extend((are_parents || !own.is_empty()).then(|| ("force", id.to_string())));
+        let queue = visit.context.engine.timer_queue(*id);
+        // Forcing it for its timers would spare the refusal that tells of children in other folders.
+        are_parents |= queue.is_some() && own.is_empty() && visit.context.engine.has_dependants(*id);
+        forced.extend((are_parents || !own.is_empty() || queue.is_some()).then(|| ("force", id.to_string())));
+        dropped.extend(queue.map(|queue| format!("{} of {}", queue.size_in_words(), queue.job_name)));
         children.extend(own);
     }
     ids.iter().filter_map(|id| visit.job(*id)).for_each(|job| _ = children.remove(&*job.spec.name));
-    let (warning, anyway) = match ui::listed(children.into_iter()).as_str() {
-        "" if !are_parents => (String::new(), ""),
-        "" => (format!("Jobs in other folders depend on {what}. {ORPHANED}"), " anyway"),
-        names => (format!("Other jobs depend on {what}: {names}. {ORPHANED}"), " anyway"),
+    let mut warning = match ui::listed(children.into_iter()).as_str() {
+        "" if !are_parents => String::new(),
+        "" => format!("Jobs in other folders depend on {what}. {ORPHANED}"),
+        names => format!("Other jobs depend on {what}: {names}. {ORPHANED}"),
     };
+    if !dropped.is_empty() {
+        warning += &format!(" This drops {}. Nobody is told that this work stays undone.", ui::listed(dropped.into_iter()));
+    }
+    let anyway = if warning.is_empty() { "" } else { " anyway" };
     let question = Question {
         title: &format!("{verb} {what}?"),
         text: &format!("{text} {warning}"),

@@ -49,6 +49,7 @@ struct Editing<'a> {
     view: View,
     typed: Typed,
     focus: Option<String>,
+    can_force: bool,
 }
 
 /// `GET /ui/new`: an empty form, or the copy of a job.
@@ -93,7 +94,7 @@ pub async fn save(context: Arc<Context>, request: Request) -> Answer {
         read_times_of_release(&mut typed, &mut visit);
     }
     let (revision, focus) = (typed.text("revision").parse().ok(), typed.press_row_button());
-    let mut editing = Editing { visit, current, revision, view: view.unwrap_or(View::Form), typed, focus };
+    let mut editing = Editing { visit, current, revision, view: view.unwrap_or(View::Form), typed, focus, can_force: false };
     editing.obey_shebang();
     let refusal = match wanted {
         Some(view) => editing.switch(view).err(),
@@ -115,7 +116,7 @@ impl<'a> Editing<'a> {
     ) -> Result<Editing<'a>, Problem> {
         let view = view_named("view", request.query.one("view")?)?.unwrap_or(View::Form);
         let (visit, revision) = (Visit::of(context, &request.headers), current.as_ref().map(|job| job.revision));
-        Ok(Editing { visit, current, revision, view, typed: fill(context, view, fields), focus: None })
+        Ok(Editing { visit, current, revision, view, typed: fill(context, view, fields), focus: None, can_force: false })
     }
 
     /// The job in the form. For the YAML view, also its lines.
@@ -200,11 +201,13 @@ impl<'a> Editing<'a> {
             Some(job) => JobChange::Replace { id: job.id, expected: self.revision.or(Some(job.revision)), spec },
             None => JobChange::Create(spec),
         };
-        let changed = context.engine.change(change, context.caller.requester(None)).await.map_err(Problem::from);
+        let is_forced = self.typed.get("force").is_some();
+        let changed = context.engine.change_or_force(change, is_forced, context.caller.requester(None)).await.map_err(Problem::from);
         let problem = match changed.and_then(|changed| changed.job.ok_or_else(Problem::no_such_job)) {
             Ok(job) => return Ok(job.id),
             Err(problem) => problem,
         };
+        self.can_force = problem.code == "has_timers";
         let mut mistakes = self.conflicts(&fields);
         if problem.status == StatusCode::PRECONDITION_FAILED {
             let theirs = self.changes_of_others().await;
@@ -270,7 +273,7 @@ impl<'a> Editing<'a> {
         let name = input.fields.get("name").and_then(Value::as_str).unwrap_or_default();
         let namer = Namer::Job(if name.ends_with('/') { format!("{name}job").into() } else { name.into() });
         let ((jobs, locks), is_paused) = (links(context, name).await, self.current.as_ref().is_some_and(|job| !job.spec.is_enabled));
-        let offers = Offers { jobs, locks, is_paused, ..offers(context, &namer).await };
+        let offers = Offers { jobs, locks, is_paused, can_force: self.can_force, ..offers(context, &namer).await };
         let clock = context.clock(in_zone_of(&input.fields, &context.present()).time_zone().iana_name());
         self.visit.offer_zone(clock.zone_id());
         let job = self.current.as_ref().map(|job| (job.id.0, &*job.spec.name));

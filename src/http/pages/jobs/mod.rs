@@ -4,6 +4,7 @@
 //! - `history`: reads the runs of a job for its charts. `grid`: reads its occurrences. `start`: runs it with parameters.
 //! - `backfill`: runs it for past times. `skips`: finds its runs that are skipped or moved on purpose.
 //! - `health`: finds the jobs and flows with work left. `repair`: repeats that work, or marks it as done.
+//! - `timers`: its later runs.
 //! - `buttons`: actions on jobs, runs and folders. `confirm`: asks before them, and reports failures.
 
 pub mod backfill;
@@ -20,3 +21,4 @@ mod offers;
 pub mod repair;
 mod skips;
 pub mod start;
+pub mod timers;

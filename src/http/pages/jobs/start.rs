@@ -17,7 +17,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_api::views::runs::RunNow;
 use chrono_flow_engine::api::EngineError;
 use chrono_flow_model::jobs::parameters::{Parameter, Refusal};
-use chrono_flow_model::{Job, JobId, Permit, Run, RunId};
+use chrono_flow_model::{Job, JobId, Permit, Run, RunId, Values};
 use chrono_flow_ui::pages::job::{LaterSteps, StartPage, UNSET, VALUE, has_later_steps, start};
 
 /// `GET /ui/jobs/{id}/run`
@@ -33,7 +33,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     show(Visit::of(&context, &request.headers), &job, from.as_ref(), &BTreeMap::new()).await
 }
 
-async fn job_to_start(context: &Context, id: JobId) -> Result<Job, Problem> {
+pub(super) async fn job_to_start(context: &Context, id: JobId) -> Result<Job, Problem> {
     let (job, _) = lookup::load(context, id).await?;
     if !context.caller.rights.over_job(&job.spec.name).has(Permit::Start) {
         return Err(Problem::forbidden(format!("this needs the role `runner` or `operator` on the job `{}`", job.spec.name)));
@@ -57,31 +57,37 @@ async fn show(visit: Visit<'_>, job: &Job, from: Option<&Run>, mistakes: &BTreeM
 pub async fn submit(visit: Visit<'_>, job: JobId, form: &Form) -> Answer {
     let context = visit.context;
     let job = job_to_start(context, job).await?;
-    let mut names = form.fields.iter().filter_map(|(field, _)| field.strip_prefix(VALUE));
-    if let Some(name) = names.find(|name| !job.spec.parameters.contains_key(*name)) {
-        return Err(Problem::unprocessable("invalid_value", format!("The job no longer declares `{name}`. Open the form again.")));
-    }
     let from = match form.text("from").parse() {
         Ok(id) => history::run(&context.store, &context.engine, RunId(id)).await.ok().flatten(),
         Err(_) => None,
     };
-    let mut given = Map::new();
-    let mut mistakes = BTreeMap::new();
-    for parameter in job.spec.declared().iter() {
-        match value_of(parameter, form, from.as_ref()) {
-            Ok(value) => given.extend(value.map(|value| (parameter.name.to_owned(), value.into()))),
-            Err(why) => drop(mistakes.insert(parameter.name.to_owned(), why)),
-        }
-    }
+    let (parameters, mistakes) = values(context, &job, form, from.as_ref())?;
     if !mistakes.is_empty() {
         return show(visit, &job, from.as_ref(), &mistakes).await;
     }
-    let RunNow { parameters } = json::read(Map::from_iter([("parameters".to_owned(), given.into())]), &context.present())?;
     let run = match form.text("do") {
         "start_flow" => context.engine.trigger_flow(job.id, parameters, context.caller.requester(None)).await?.run,
         _ => context.engine.trigger(job.id, parameters, context.caller.requester(None)).await?.run,
     };
     Ok(reply::redirect(&format!("/ui/runs/{}", run.id)))
+}
+
+/// The values in the form, and a sentence for each parameter whose value is refused.
+pub(super) fn values(context: &Context, job: &Job, form: &Form, from: Option<&Run>) -> Result<(Values, BTreeMap<String, String>), Problem> {
+    let mut names = form.fields.iter().filter_map(|(field, _)| field.strip_prefix(VALUE));
+    if let Some(name) = names.find(|name| !job.spec.parameters.contains_key(*name)) {
+        return Err(Problem::unprocessable("invalid_value", format!("The job no longer declares `{name}`. Open the form again.")));
+    }
+    let mut given = Map::new();
+    let mut mistakes = BTreeMap::new();
+    for parameter in job.spec.declared().iter() {
+        match value_of(parameter, form, from) {
+            Ok(value) => given.extend(value.map(|value| (parameter.name.to_owned(), value.into()))),
+            Err(why) => drop(mistakes.insert(parameter.name.to_owned(), why)),
+        }
+    }
+    let RunNow { parameters } = json::read(Map::from_iter([("parameters".to_owned(), given.into())]), &context.present())?;
+    Ok((parameters, mistakes))
 }
 
 /// None if the run gets no value. The error stands beside the field.

@@ -129,6 +129,7 @@ pub fn job_form(page: &JobForm) -> Markup {
                     div data-preview="warnings" aria-live="polite" { (warnings(&others)) }
                     p.actions {
                         button.primary { "Save" }
+                        @if page.offers.can_force { button name="force" value="true" { "Save anyway" } }
                         a.button.cancel href=(back) { "Cancel" }
                         span.muted { "The change applies to runs that are due in 3 seconds or later." }
                     }

@@ -28,6 +28,8 @@ pub struct Offers {
     pub time_zone: String,
     /// Whether the edited job is paused.
     pub is_paused: bool,
+    /// Only the timers of the job have kept it from being saved.
+    pub can_force: bool,
 }
 
 impl Offers {

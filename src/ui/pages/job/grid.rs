@@ -156,6 +156,7 @@ fn row_heading(row: &Row, label: &str, flow: &JobFlow) -> Markup {
 fn day(column: &Column, clock: &Clock) -> String {
     let last = due(&column.occurrence, clock);
     match column.count {
+        1 if let Some(key) = &column.occurrence.key => format!("{last}, {key}"),
         1 if column.occurrence.is_partial => format!("{last}, by hand, without later steps"),
         1 if column.occurrence.is_manual => format!("{last}, by hand"),
         1 => last,
@@ -230,6 +231,7 @@ fn dates(grid: &Grid, clock: &Clock) -> Markup {
                 th scope="col" {
                     small {
                         @if column.count > 1 { "×" (column.count) }
+                        @else if column.occurrence.key.is_some() { (icon("queued")) span.hidden { "By a timer or hook" } }
                         @else if column.occurrence.is_manual { (icon("run")) span.hidden { "By hand" } }
                         @else if is_daily { (date(column, "%a")) }
                     }
@@ -247,7 +249,8 @@ fn legend(grid: &Grid, flow: &JobFlow, clock: &Clock) -> Markup {
         ul.signs #legend aria-label="Legend" {
             @for mark in grid.marks() { li class=(class(mark)) { i {} (mark.word()) } }
             @if grid.columns.iter().any(|column| column.occurrence.is_repaired) { li.succeeded.mended { i {} "By a repair" } }
-            @if grid.columns.iter().any(|column| column.occurrence.is_manual) { li { (icon("run")) "Started by hand" } }
+            @if grid.columns.iter().any(|column| column.occurrence.is_manual && column.occurrence.key.is_none()) { li { (icon("run")) "Started by hand" } }
+            @if grid.columns.iter().any(|column| column.occurrence.key.is_some()) { li { (icon("queued")) "Started by a timer or hook" } }
             @if !grid.is_daily() { li { "Times are in " (clock.zone_words()) "." } }
             @if hidden > 0 { li { "You may not see " (hidden) (plural(hidden, " more step.", " more steps.")) } }
         }

@@ -9,7 +9,10 @@ use crate::pages::flow::after;
 use crate::pages::occurrences;
 use crate::pages::overview::deadlines;
 use crate::time::Clock;
-use crate::widgets::{button, calendar_link, for_viewers, icon, listed, mark, plural, prose, query_value, state, warnings};
+use crate::widgets::{
+    button, calendar_link, for_viewers, icon, listed, mark, number, plural, prose, query_value, state, warnings, with_local_times,
+};
+use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
@@ -55,11 +58,19 @@ pub struct JobPage<'a> {
     pub deadlines: Vec<Deadline>,
     /// On the first tab of a root, in place of `runs`, `occurrences` and `history`.
     pub grid: Option<GridPage>,
+    pub timers: Option<TimerQueueView>,
+    /// The number of timers and deliveries that have ended with work left.
+    pub undone_timers: u64,
 }
 
 impl JobPage<'_> {
     pub(super) fn is_root(&self) -> bool {
         is_root(&self.ties.flow, self.job)
+    }
+
+    fn timing(&self, clock: &Clock) -> Markup {
+        let otherwise = if self.timers.is_some() { "Only by timers, hooks or hand" } else { "Only when somebody starts it" };
+        prose(schedule(&self.job.spec, self.in_words.as_deref(), clock).as_deref().unwrap_or(otherwise))
     }
 }
 
@@ -68,6 +79,7 @@ pub enum Tab {
     Runs,
     Definition,
     Changes,
+    Timers,
 }
 
 /// When a job runs, in words. None if it only runs when somebody starts it.
@@ -118,8 +130,37 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                 a.button data-needs="operator" href={ "/ui/runs/" (it.run_id) "/repair" } { "Repair…" }
             }
         }
+        div data-live="backlog" { (timer_notices(page, clock)) }
         @if !page.is_root() { (facts(page, clock)) }
         (tabs(page, tab))
+    }
+}
+
+fn timer_notices(page: &JobPage, clock: &Clock) -> Markup {
+    let id = page.job.id;
+    html! {
+        @if page.undone_timers > 0 {
+            div.undone {
+                div.notice.failed {
+                    (icon("failed"))
+                    p {
+                        (number(page.undone_timers as i64)) (plural(page.undone_timers, " timer or delivery is", " timers or deliveries are")) " not done. "
+                        a href={ "/ui/runs?show=bad&job=" (id) } { "Show the runs" }
+                    }
+                }
+                (button("repeat_timers", "job", id, "", &html! { "Repeat all…" }))
+                (button("dismiss_timers", "job", id, "", &html! { "Dismiss…" }))
+            }
+        }
+        @if let Some((queue, delay)) = page.timers.as_ref().and_then(|queue| Some((queue, queue.waits_for.as_ref()?))) {
+            div.notice.skipped {
+                (icon("queued"))
+                p {
+                    (with_local_times(&queue.in_words(), clock))
+                    @if let Some(run) = delay.run_id { " " a href={ "/ui/runs/" (run) } { "Show the first run" } }
+                }
+            }
+        }
     }
 }
 
@@ -127,7 +168,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
 fn summary(page: &JobPage, clock: &Clock) -> Markup {
     html! {
         p.muted data-live="summary" {
-            (prose(schedule(&page.job.spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it")))
+            (page.timing(clock))
             @if let Some(next) = page.next.first() { " · next " (clock.distance(*next)) }
             @for it in page.deadlines.iter().filter(|it| it.job_id == page.job.id) { " · finish by " (it.finish_by) " " (deadlines::state(it)) }
         }
@@ -144,6 +185,7 @@ fn tabs(page: &JobPage, tab: Tab) -> Markup {
                 (link("Grid", "", page.grid.is_some()))
                 (link("Runs", &format!("?days={}", Period::default().days()), tab == Tab::Runs && page.grid.is_none()))
             } @else { (link("Runs", "", tab == Tab::Runs)) }
+            (link("Timers", "/timers", tab == Tab::Timers))
             (link("Definition", "/definition", tab == Tab::Definition))
             (link("Changes", "/changes", tab == Tab::Changes))
         }
@@ -223,7 +265,7 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
         dl.facts.of-job data-live="facts" {
             div {
                 dt { "Schedule" }
-                @if spec.after.is_empty() { dd { (prose(schedule(spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it"))) } }
+                @if spec.after.is_empty() { dd { (page.timing(clock)) } }
                 @else { dd { (page.ties.parents(spec)) } }
                 @if let Some(text) = &spec.schedule { dd.muted.parameters { code { (text.trim()) } } }
                 @if let Some(at) = spec.starts_at.filter(|at| *at > clock.now()) { dd.muted { "From " (clock.when(at)) ", " (clock.zone_words()) } }
@@ -237,6 +279,13 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
                     dt { (plural(page.next.len(), "Next run, ", "Next runs, ")) (clock.zone_words()) }
                     dd { time { (clock.when(*first)) } " " (clock.distance(*first)) }
                     @if !more.is_empty() { dd.muted { @for (index, at) in more.iter().take(2).enumerate() { @if index > 0 { " · " } time { (clock.when(*at)) } } } }
+                }
+            }
+            @if let Some(queue) = &page.timers {
+                div {
+                    dt { "Waiting" }
+                    dd { a href={ "/ui/jobs/" (page.job.id) "/timers" } { (queue.size_in_words()) } }
+                    @if let Some(at) = queue.next_at { dd.muted { "First due " (clock.distance(at)) } }
                 }
             }
             @for it in &page.deadlines {

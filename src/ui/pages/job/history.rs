@@ -132,7 +132,7 @@ impl History {
     }
 
     pub(super) fn by_hand(&self) -> usize {
-        self.runs.iter().filter(|run| run.trigger == Trigger::Manual).count()
+        self.runs.iter().filter(|run| run.trigger == Trigger::Manual || run.trigger.is_timer()).count()
     }
 
     /// The results by step. They come from the runs if all are known, because the counts lack manual runs.

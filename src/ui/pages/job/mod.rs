@@ -5,6 +5,7 @@
 //! - `start`: the form that runs the job with parameters. `backfill`: the form that runs it for past times.
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
+//! - `timers`: the tab with the timers and deliveries that wait.
 
 pub mod backfill;
 mod days;
@@ -15,6 +16,7 @@ mod lines;
 mod plots;
 pub mod start;
 mod ties;
+mod timers;
 mod versions;
 
 use maud::{Markup, html};
@@ -32,6 +34,7 @@ pub use head::{JobPage, Tab, schedule};
 pub use history::{History, Period, Sample};
 pub use start::{LaterSteps, StartPage, UNSET, VALUE, start};
 pub use ties::{Ties, has_later_steps, in_short, is_root};
+pub use timers::{TimerList, timers};
 pub use versions::{as_yaml, changes, definition};
 
 pub fn job(page: &JobPage, clock: &Clock) -> Markup {
@@ -109,8 +112,8 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
                 h2 { "No runs yet" }
             }
             p {
-                @match page.next.first() {
-                    Some(next) => { "The next run is due " (clock.distance(*next)) ". Its result will appear here." }
+                @match page.next.first().into_iter().chain(page.timers.iter().flat_map(|queue| &queue.next_at)).min() {
+                    Some(next) => { "The next run " @if *next < clock.now() { "was" } @else { "is" } " due " (clock.distance(*next)) ". Its result will appear here." }
                     None if !page.job.spec.after.is_empty() => { "It runs when its turn in the flow comes." }
                     None if page.is_root() => { "No run is due. “Run the flow” starts one." }
                     None => { "No run is due. “Run now” starts one." }

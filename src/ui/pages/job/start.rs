@@ -73,7 +73,9 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
                 input type="hidden" name=(crate::BACK) value={ "/ui/jobs/" (job.id) "/run" @if let Some(run) = page.from { "?from=" (run.id) } };
                 input type="hidden" name="job" value=(job.id);
                 @if let Some(run) = page.from { input type="hidden" name="from" value=(run.id); }
-                @for (index, parameter) in job.spec.declared().iter().enumerate() { (field(page, index, parameter)) }
+                @for (index, parameter) in job.spec.declared().iter().enumerate() {
+                    (field(index, parameter, page.from.and_then(|run| run.parameters.get(parameter.name)), page.mistakes.get(parameter.name)))
+                }
                 p.actions {
                     button.primary name="do" value=(action(&main)) { (icon("run")) (main.label) }
                     @if page.later_steps == LaterSteps::Allowed { button name="do" value=(action(&other)) { (other.label) } }
@@ -85,10 +87,8 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
     }
 }
 
-fn field(page: &StartPage, index: usize, parameter: Parameter) -> Markup {
+pub(super) fn field(index: usize, parameter: Parameter, earlier: Option<&String>, mistake: Option<&String>) -> Markup {
     let Parameter { name, default, rule } = parameter;
-    let earlier = page.from.and_then(|run| run.parameters.get(name));
-    let mistake = page.mistakes.get(name);
     html! {
         div.field data-key=(name) {
             label for={ "value-" (index) } {

@@ -23,16 +23,17 @@ pub struct Filters<'a> {
     pub since: &'a str,
     pub until: &'a str,
     pub backfill: &'a str,
+    pub key: &'a str,
 }
 
 impl Filters<'_> {
     /// The query of the page with these filters and this tab.
     pub fn query(&self, show: &str) -> String {
-        let Filters { text, job, folder, worker, trigger, since, until, backfill } = *self;
-        let names = ["show", "text", "job", "folder", "worker", "trigger", "since", "until", "backfill"];
+        let Filters { text, job, folder, worker, trigger, since, until, backfill, key } = *self;
+        let names = ["show", "text", "job", "folder", "worker", "trigger", "since", "until", "backfill", "key"];
         let set = names
             .into_iter()
-            .zip([show, text, job, folder, worker, trigger, since, until, backfill])
+            .zip([show, text, job, folder, worker, trigger, since, until, backfill, key])
             .filter(|(_, value)| !value.is_empty());
         set.map(|(name, value)| format!("{name}={}", query_value(value))).collect::<Vec<_>>().join("&")
     }
@@ -88,6 +89,7 @@ pub fn form(show: &str, filters: &Filters, choices: &Choices, wrong: Option<&str
             (named("folder", "Folder", filters.folder, &choices.folders))
             (named("worker", "Worker", filters.worker, &choices.workers))
             (choice("trigger", "Started by", filters.trigger, &triggers))
+            @if !filters.key.is_empty() { (typed("key", "Key", filters.key, "Any", None)) }
             (typed("since", "Due from", filters.since, "Such as 2h", Some("times")))
             (typed("until", "Until", filters.until, "now", Some("times")))
             div.actions {
@@ -126,5 +128,7 @@ fn word(trigger: Trigger) -> &'static str {
         Trigger::MarkDone => "Marked as done",
         Trigger::Resume => "Resume",
         Trigger::Backfill => "Backfill",
+        Trigger::Timer => "Timer",
+        Trigger::Hook => "Hook",
     }
 }

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::pages::backfills::runs_link;
 use crate::pages::occurrences;
 use crate::time::Clock;
-use crate::widgets::{mark, name, parameters, plural, prose, result, unfold};
+use crate::widgets::{self, mark, name, parameters, plural, prose, result, unfold};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::ending::{note, released_at, span};
 use chrono_flow_model::{JobId, Occurrence, Run, RunState, UnixMs};
@@ -57,7 +57,7 @@ pub fn with_retries(runs: &[Run], retries: &[Run], families: &[Family], clock: &
 fn key(group: &Group, older: &[Group]) -> String {
     match group.kind {
         Kind::Single => group.runs[0].id.to_string(),
-        Kind::Flow(root, _) => format!("{}-{}", root.job_id, root.due_at.0),
+        Kind::Flow(root, _) => format!("{}-{}{}", root.job_id, root.due_at.0, root.key.as_deref().unwrap_or_default()),
         Kind::Idle(job) => {
             let before = older.iter().flat_map(|group| &group.runs).find(|run| run.job_id == job);
             format!("idle-{job}-{}", before.map_or(0, |run| run.scheduled_at.0))
@@ -82,7 +82,7 @@ fn flow_row(root: &Occurrence, family: &Family, runs: &[&Run], clock: &Clock) ->
             td.wide colspan="2" {}
             td.say {
                 @if root.cause.is_some() { (prose(&root.text)) " " }
-                (parameters(&root.parameters))
+                (widgets::key(root.key.as_deref())) (parameters(&root.parameters))
                 @if is_cut { " " span.muted { "This page has only some of its runs." } }
             }
         }
@@ -129,6 +129,7 @@ fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool, is_inner: b
 
 fn origin(run: &Run, clock: &Clock) -> Markup {
     html! {
+        (widgets::key(run.key.as_deref()))
         @if let Some(id) = run.backfill_id { a href=(runs_link(id)) { "backfill" } @if run.moved_from.is_some() { " · " } }
         @if let Some(from) = run.moved_from { "moved from " (clock.when(from)) }
     }

@@ -78,6 +78,7 @@ fn note(screen: &Screen, column: &Column) -> Option<Vec<String>> {
         return None;
     }
     let several = (column.count > 1).then(|| format!("{} times since {}. ", column.count, times::local(column.first_due_at, &screen.zone)));
+    let key = it.key.as_ref().map(|key| format!("Key {key}. "));
     let run = it.step.as_ref().and_then(|step| step.run_id).unwrap_or(it.run_id);
-    Some(vec![times::local(it.due_at, &screen.zone), it.result.name().to_owned(), run.to_string(), or_empty(several) + &it.text])
+    Some(vec![times::local(it.due_at, &screen.zone), it.result.name().to_owned(), run.to_string(), or_empty(several.or(key)) + &it.text])
 }

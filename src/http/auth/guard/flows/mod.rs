@@ -83,6 +83,11 @@ impl EngineGuard {
         self.related(Relation::Dependants(job)).into_iter().filter(|name| self.sees_name(name) && self.sees(job)).collect()
     }
 
+    /// Also counts those that the caller may not see, as the refusal of a deletion does.
+    pub fn has_dependants(&self, job: JobId) -> bool {
+        self.over_job(job).has(Permit::Edit) && !self.related(Relation::Dependants(job)).is_empty()
+    }
+
     /// The names in `after` and `needs` whose jobs were deleted.
     pub fn deleted_links(&self, job: JobId) -> Vec<String> {
         self.related(Relation::Deleted(job)).into_iter().filter(|_| self.sees(job)).collect()

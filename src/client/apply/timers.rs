@@ -1,0 +1,51 @@
+//! Finds the steps of a plan that need `--force`, because timers or deliveries would be lost.
+
+use std::collections::HashMap;
+
+use crate::api::{Api, Ask};
+use crate::failure::Failure;
+use chrono_flow_api::documents::kinds::AFTER;
+use chrono_flow_api::documents::plan::{Action, Changes, Step};
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::jobs::timers::TimerQueueView;
+use chrono_flow_model::{JobId, JobSpec};
+
+/// Adds the losses to the plan. Returns the refusal that each changed job would get.
+pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<JobId, Failure>, Failure> {
+    let matters = |path: &str| path.starts_with(field!(JobSpec, parameters)) || path.starts_with(AFTER);
+    let is_risky = |step: &Step| step.kind.is_job() && (step.action == Action::Delete || step.changes.iter().any(|it| matters(&it.path)));
+    let queues = if plan.steps.iter().any(is_risky) { queues(api)? } else { HashMap::new() };
+    let mut refusals = HashMap::new();
+    for step in plan.steps.iter_mut().filter(|step| !queues.is_empty() && is_risky(step)) {
+        let Some((job, _)) = step.known_job() else { continue };
+        if step.action == Action::Delete {
+            let Some(size) = queues.get(&job).map(TimerQueueView::size_in_words) else { continue };
+            step.effects.push(format!("This drops {size}."));
+            // The server's refusal would come after the later steps of the job are deleted.
+            plan.undeletable.extend((!is_forced).then(|| format!("the job `{}` has {size}. --force deletes it anyway", step.name)));
+            continue;
+        }
+        // The timers of its root count too, so the job needs no queue of its own.
+        match api.call(&Ask::send("POST", format!("/jobs/{job}/preview"), Some(step.named_fields().into())).repeatable()) {
+            Err(refusal) if refusal.is("has_timers") => {
+                step.effects.push("This makes the parameters of waiting timers invalid.".to_owned());
+                refusals.extend((!is_forced).then_some((job, refusal)));
+            }
+            Err(failure) if failure.is_retryable() => return Err(failure),
+            _ => {}
+        }
+    }
+    Ok(refusals)
+}
+
+fn queues(api: &Api) -> Result<HashMap<JobId, TimerQueueView>, Failure> {
+    let mut queues = HashMap::new();
+    let listed = api.pages("/timers", &[], 0, |page| {
+        queues.extend(page.read::<Vec<TimerQueueView>>()?.into_iter().map(|queue| (queue.job_id, queue)));
+        Ok(())
+    });
+    match listed {
+        Err(older) if older.is("no_such_path") => Ok(queues),
+        listed => listed.map(|_| queues),
+    }
+}

@@ -1,0 +1,31 @@
+//! The forms of timers.
+
+use serde_json::json;
+
+use crate::api::Api;
+use crate::server::eventually;
+use crate::user::{Form, User, has, says};
+
+use super::YES;
+
+pub fn timers(user: &mut User, api: &Api) {
+    let command = "test $CHRONO_FLOW_KEY-$CHRONO_FLOW_TRIGGER = first-repeat";
+    let job = api.create(json!({"name": "remind", "command": command, "worker_selector": {"stays": "yes"}}));
+    user.has_changed(1);
+    let page = format!("/ui/jobs/{}/timers", job["id"]);
+    // Timers leave no audit record.
+    let new = Form::at(&page, "#set .primary").with("key", "a/b <i>").with("at", "3d").changing(0);
+    user.uses(new.refusing("at", "soon", "not a valid time"), &says("1 timer"));
+    user.uses(Form::at(&page, ".filters button").with("key", "other").changing(0), &says("No timer with this key"));
+    user.uses(Form::at(&page, "td button").confirmed_by(YES).changing(0), &says("No timer waits"));
+
+    for (key, button) in [("first", "[value=repeat_timers]"), ("second", "[value=dismiss_timers]")] {
+        let counts = |is_so: bool| {
+            eventually("the count has changed", || (api.get(&page).text.contains("delivery is not done") == is_so).then_some(()))
+        };
+        api.call("PUT", &format!("/jobs/{}/timers/{key}", job["id"]), &[], Some(r#"{"at": "now"}"#)).expect(201);
+        counts(true);
+        user.uses(Form::at(&page, button).confirmed_by(YES), &has("#set"));
+        counts(false);
+    }
+}

@@ -1,0 +1,133 @@
+//! Tests of `timer`, of the rights on timers, and of changes that need `--force`.
+
+use serde_json::json;
+
+use crate::flows::{create, has, words};
+use crate::teams::{Caller, Teams};
+use crate::wait::eventually;
+
+fn holder(teams: &Teams, name: &str, flags: &str) -> Caller {
+    teams.holder(&teams.admin().shell.json(&words(&format!("token create {name} {flags}"))))
+}
+
+fn keys(caller: &Caller) -> String {
+    caller.shell.ok(&words("timer list shop/remind -o name"))
+}
+
+#[test]
+fn client_and_pages_say_why_a_timer_waits_and_show_its_key_after_its_run() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let ok = |line: &str| admin.shell.ok(&words(line));
+    create(&admin.shell, "shop/remind --disabled --parameter N=0 --time-zone Asia/Tokyo", "echo $N");
+    assert_eq!(admin.shell.json(&words("timer set shop/remind later --at 2099-01-01T09:00"))["at"], "2099-01-01T00:00:00Z");
+    has(&admin.shell.run(&words("timer set shop/remind <i>7 --at now -p N=7")).err, &["the job is paused"]);
+    assert_eq!(keys(&admin), "<i>7\nlater\n");
+    has(&admin.shell.run(&words("timer list shop/remind -n 1")).err, &["the first 1 of 2 timers", "pause"]);
+    let said = ["timer list", "timer show shop/remind <i>7", "job show shop/remind", "why shop/remind"].map(ok);
+    for text in said.into_iter().chain([admin.get("/ui/jobs/1").text]) {
+        has(&text, &["the end of the job's pause"]);
+    }
+    has(&admin.get("/ui/jobs/1/timers").text, &["&lt;i&gt;7"]);
+
+    ok("job resume shop/remind");
+    eventually("it has run", || (keys(&admin) == "later\n").then_some(()));
+    for line in ["run list", "run show shop/remind", "job history shop/remind", "why shop/remind"] {
+        let text = ok(line);
+        assert!(text.contains("<i>7") && !text.contains("manual"), "{line}: {text}");
+    }
+    for page in ["/ui/jobs/1", "/ui/runs", &format!("/ui/runs/{}", ok("run list -o name").trim())] {
+        has(&admin.get(page).text, &["&lt;i&gt;7"]);
+    }
+    assert!(!admin.get("/ui/runs?key=later").text.contains("&lt;i&gt;7"));
+    assert_eq!(admin.shell.run(&words("timer delete shop/remind <i>7 later")).code, 1);
+    assert_eq!(keys(&admin), "");
+}
+
+#[test]
+fn a_runner_changes_only_the_timers_of_its_name_and_starts_no_foreign_step() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    create(&admin.shell, "shop/remind", "true");
+    let [app, other, rotated] = ["app", "other", "app"].map(|name| holder(&teams, name, "--role runner --job shop/remind"));
+    for key in ["a", "b", "c"] {
+        app.shell.ok(&words(&format!("timer set shop/remind {key} --at 1d")));
+    }
+    admin.shell.ok(&["token", "revoke", &app.token.unwrap()["cflow_".len()..][..8]]);
+    let results = other.send("POST", "/jobs/1/timers", json!({"set": [{"key": "a", "at": "now"}], "delete": ["b"]})).expect(200);
+    assert_eq!([&results["set"][0]["status"], &results["delete"][0]["status"]], [403, 403]);
+    assert_eq!(other.form("/ui/timers", "job=1&unwanted=a&sure=yes").status, 403);
+    teams.caller(&[("runner", "shop"), ("viewer", ""), ("operator", "billing")]).delete("/jobs/1/timers/a").expect(403);
+    rotated.shell.ok(&words("timer set shop/remind a --at 2d"));
+    teams.caller(&[("operator", "shop")]).shell.ok(&words("timer delete shop/remind b"));
+
+    create(&admin.shell, "shop/step --after shop/remind", "true");
+    has(&rotated.shell.fails(1, &words("timer set shop/remind d --at 1d")), &["all later steps"]);
+    rotated.shell.ok(&words("timer delete shop/remind c"));
+    assert_eq!(keys(&other), "a\n");
+}
+
+/// A job with one timer, whose parameter is no integer.
+fn with_timer(teams: &Teams) -> Caller {
+    let admin = teams.admin();
+    create(&admin.shell, "shop/remind --parameter N=0", "true");
+    admin.shell.ok(&words("timer set shop/remind one --at 1d -p N=x"));
+    admin
+}
+
+#[test]
+fn apply_and_its_dry_run_need_force_to_harm_timers() {
+    let teams = Teams::start();
+    let admin = with_timer(&teams);
+    create(&admin.shell, "shop/step --after shop/remind", "true");
+    let apply = |flags: &str, text: &str, code: i32| {
+        let left = admin.shell.run_with_input(&words(&format!("apply -f - {flags}")), text);
+        assert_eq!(left.code, code, "{flags}: {}{}", left.out, left.err);
+        left.out + &left.err
+    };
+    apply("--yes", "{name: shop/remind, command: 'true', parameters: {N: {required: true}}}", 0);
+    for (flags, text, effect) in [
+        ("--yes", "{name: shop/remind, command: 'true', parameters: {N: {type: integer}}}", "waiting timers invalid"),
+        ("--prune shop", "{name: other, command: 'true'}", "This drops 1 timer."),
+    ] {
+        let jobs = || admin.get("/jobs?folder=shop").expect(200);
+        let before = jobs();
+        has(&apply(&format!("{flags} --dry-run"), text, 1), &["--force"]);
+        has(&apply(flags, text, 1), &["--force"]);
+        has(&apply(&format!("{flags} --dry-run --force"), text, 0), &[effect]);
+        assert_eq!(jobs(), before, "the step stays, too");
+        apply(&format!("{flags} --force"), text, 0);
+        assert_ne!(jobs(), before);
+    }
+    assert_eq!(admin.get("/timers").expect(200), json!([]));
+}
+
+#[test]
+fn job_edit_and_job_delete_need_force_to_harm_timers() {
+    let teams = Teams::start();
+    let admin = with_timer(&teams);
+    let edit = |line: &str| admin.shell.run_with_input(&words(line), "parameters: {N: {type: integer}}").code;
+    assert_eq!([edit("job edit shop/remind -f -"), edit("job edit shop/remind -f - --force")], [1, 0]);
+    admin.shell.ok(&words("job pause shop/remind"));
+    has(&admin.shell.fails(1, &words("job delete shop/remind")), &["--force"]);
+    has(&admin.shell.run(&words("job delete shop/remind --force")).err, &["dropped 1 timer"]);
+    admin.get("/jobs/1").expect(404);
+}
+
+#[test]
+fn pages_ask_before_they_harm_timers() {
+    let teams = Teams::start();
+    let admin = with_timer(&teams);
+    let form = "yaml={name:+shop/remind,+command:+date,+parameters:+{N:+{type:+integer}}}";
+    has(&admin.form("/ui/save?view=yaml&id=1", form).text, &["timer", "Save anyway"]);
+    assert_eq!(admin.form("/ui/save?view=yaml&id=1", &format!("{form}&force=true")).status, 200);
+    assert_eq!(admin.get("/jobs/1").expect(200)["revision"], 2);
+
+    create(&admin.shell, "billing/step --after shop/remind", "true");
+    has(&teams.caller(&[("editor", "shop")]).get("/ui/jobs/1/delete").text, &["This drops 1 timer", "Jobs in other folders"]);
+    admin.shell.ok(&words("job delete billing/step"));
+    // As if the question was asked before the timer came.
+    has(&admin.form("/ui/do", "do=delete&job=1&sure=yes").text, &["This drops 1 timer", "name=\"force\" value=\"1\""]);
+    admin.form("/ui/do", "do=delete&job=1&sure=yes&force=1");
+    admin.get("/jobs/1").expect(404);
+}
