@@ -4,7 +4,6 @@
 //! - `reader`, `writer` and `binding` are the interface: one trait for the API, one for the recorder, and one for the start of a node.
 //!   `filter` and `error` have the types that they share. `scan` finds runs by conditions that have no index.
 //! - `settings` has the rows of settings, and `seal` protects them. `transfer` reads and writes the whole database for backups.
-//! - `timers` has the rows of waiting timers.
 //! - `released` has the trait `Store`, for other programs.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
@@ -36,7 +35,6 @@ mod scan;
 pub mod seal;
 mod settings;
 pub mod sqlite;
-mod timers;
 pub mod transfer;
 mod writer;
 
@@ -49,5 +47,5 @@ pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, Reco
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;
 pub use scan::{Read, RunSelection, Scan, Scanned};
-pub use timers::{StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
+pub use writer::timers::{StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 pub use writer::{HistorySize, HistoryWriter, Pruned, Spared};

@@ -5,6 +5,8 @@ use std::fs;
 use chrono_flow::level::level_max;
 use serde_json::json;
 
+use crate::api::instant;
+use crate::backups::Admin;
 use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::wait::{eventually, now_ms, wait_until_ms};
@@ -64,6 +66,46 @@ fn a_lost_ledger_is_rebuilt_from_the_database_while_workers_keep_running() {
             assert_eq!(api.wait_ended(&start.run).state, "succeeded", "{start:?}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_timer_that_outlives_its_ledger_keeps_its_key_and_its_parameters() {
+    let mut cluster = Cluster::start();
+    let go = cluster.path("go");
+    let command = format!("echo $WHO >> {0}.log; until test -e {0}; do sleep 0.1; done; test $WHO = ann", go.display());
+    let job = cluster.api().put(json!({"name": "mail", "command": command, "overlap": "allow", "parameters": {"WHO": "nobody"}}));
+    let path = |rest: &str| format!("/jobs/{}/{rest}", job["id"]);
+    for (key, ahead_ms) in [("ann", 0), ("bob", 0), ("far", 3_600_000)] {
+        let timer = json!({"at": instant(now_ms() + ahead_ms), "parameters": {"WHO": key}});
+        cluster.api().call("PUT", &path(&format!("timers/{key}")), &[], Some(&timer.to_string())).expect(201);
+    }
+    let starts =
+        |count| eventually("they start", || fs::read_to_string(go.with_extension("log")).ok().filter(|it| it.lines().count() == count));
+    starts(2);
+    // A backup waits until the database has the timers.
+    Admin::new(cluster.path(""), &cluster.http_address(cluster.wait_leader())).ok("backup file");
+    for node in cluster.controllers.values_mut() {
+        node.kill();
+        fs::remove_dir_all(node.data_dir().join("raft")).expect("its ledger");
+    }
+    cluster.controllers.values_mut().for_each(|node| node.start());
+    cluster.wait_ready();
+
+    let api = cluster.api();
+    let repeat = || api.try_call("POST", &path("repeat-timers"), &[], Some("{}")).ok().filter(|answer| answer.status == 202);
+    let wait_for = |key: &str, result: &str| {
+        eventually(result, || Some(api.get(&path(&format!("occurrences?key={key}"))).json()).filter(|all| all[0]["result"] == result));
+    };
+    ["ann", "bob"].into_iter().for_each(|key| wait_for(key, "open"));
+    assert_eq!(eventually("the history is read", repeat).json()["repeated"], 0);
+    fs::write(&go, "").unwrap();
+    wait_for("ann", "done");
+    wait_for("bob", "failed");
+    eventually("one is not done", || cluster.api_of(cluster.wait_leader()).get("/metrics").text.find("failures{job_name=\"mail\"} 1"));
+    assert_eq!(eventually("it is repeated", repeat).json()["repeated"], 1);
+    assert_eq!(starts(3).lines().last(), Some("bob"));
+    assert_eq!(api.get(&path("timers/far")).expect(200)["parameters"]["WHO"], "far");
 }
 
 /// Lets the node pretend to be a version that reads only level 2. `tests/releases/rolling.rs` uses the program of a real release.

@@ -36,6 +36,8 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
         for job in jobs.iter().filter(|job| may_have_gaps(job, to)) {
             let (mut runs, after) = reader.last_runs(job.id, cut_at, to).await?;
             runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
+            // The import has given timers their rows (PROTOCOL F9).
+            runs.retain(|run| run.key.is_none());
             let mut gaps = reader.gaps_before_edits(job, (after, to), &runs).await?;
             gaps.extend(gaps::find(&reader.ledger, job, (after, to), &runs));
             let mut wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());

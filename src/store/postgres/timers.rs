@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tokio_postgres::{Client, Row};
 
 use crate::position::{LOST, signed};
-use crate::timers::{SWEPT_MAX, decode, encode_parameters};
+use crate::writer::timers::{SWEPT_MAX, decode, encode_parameters};
 use crate::{Result, RunCursor, RunFilter, Step, StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 use chrono_flow_model::{JobId, Run, Timer, TimerName, UnixMs};
 

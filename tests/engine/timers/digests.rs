@@ -89,6 +89,23 @@ fn the_schedule_and_the_timers_end_only_their_own_alarms() {
 }
 
 #[test]
+fn no_success_of_another_timer_turns_a_check_green() {
+    let mut world = world();
+    put(&mut world, TARGET.name, "ops", &json!({"kind": "healthchecks", "url": "https://a"}));
+    let root = add(&mut world, json!({"name": "a", "notify": {"to": ["ops"]}}), GOOD);
+    let step = add(&mut world, json!({"name": "b", "after": ["a"]}), BAD);
+    edit(&mut world, root, [set("bad", 5_000), set("good", 15_000)]);
+    assert_eq!(told_at(&mut world, 10), ["a: 1 timer or delivery not done"]);
+    let flows = Vec::from_iter(world.history.keys().find_map(|run| world.ledger.flow_of(*run)));
+    world.habits.insert(step, GOOD);
+    assert_eq!(told_at(&mut world, 20), NOTHING);
+    assert!(world.ledger.has_trouble_for("ops"));
+    resume(&mut world, &flows);
+    assert_eq!(told_at(&mut world, 30), ["a works again"]);
+    assert!(!world.ledger.has_trouble_for("ops"));
+}
+
+#[test]
 fn the_count_stays_exact_beyond_the_timers_that_the_ledger_lists() {
     let mut world = world();
     let root = add(&mut world, json!({"name": "a", "overlap": "allow", "notify": {"to": ["ops"]}}), GOOD);

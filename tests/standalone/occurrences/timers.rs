@@ -41,16 +41,13 @@ fn sorted(mut texts: Vec<String>) -> Vec<String> {
 #[test]
 fn failed_timers_of_one_time_are_counted_until_each_is_repaired() {
     let site = Site::new(MAIL);
-    let check = site.target("check", "healthchecks");
-    site.patch("mail", json!({"notify": {"to": ["ops", "check"], "after_failures": 3}}));
+    site.patch("mail", json!({"notify": {"to": ["ops"], "after_failures": 3}}));
     let due = site.fire_to("mail", "done");
     site.set("mail", "fail");
     set(&site, "mail", due, &["ann", "bob", "cem"]);
     let told = site.hears("ops", &["mail failure"]);
     assert_eq!(told["occurrences"][0]["timers"], json!({"count": 3, "new": 3, "keys": ["cem", "bob", "ann"]}));
     assert_has(&told["text"], "chrono-flow timer repeat");
-    site.wait_delivered("check");
-    let pings = check.taken().len();
 
     site.clear("mail", "fail");
     set(&site, "mail", now_ms(), &["dan"]);
@@ -70,11 +67,8 @@ fn failed_timers_of_one_time_are_counted_until_each_is_repaired() {
     assert_eq!(site.client().json("timer repeat mail")["repeated"], 1);
     site.has_metric("mail", "failures", 1);
     site.hears("ops", &[]);
-    site.wait_delivered("check");
-    assert_eq!(check.taken().len(), pings, "no success has turned the check green");
     site.clear("mail", "hold-ann");
     site.hears("ops", &["mail recovery"]);
-    eventually("the check is green", || (check.taken().len() > pings).then_some(()));
     assert_eq!(site.notes("mail"), ["nobody", "dan", "nobody", "cem", "ann"]);
     assert_eq!(Vec::from_iter(site.list("/runs?key=ann").iter().map(|run| text(&run["trigger"]))), ["repeat", "timer"]);
 }

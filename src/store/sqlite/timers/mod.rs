@@ -6,7 +6,7 @@ use rusqlite::{Connection, params};
 use serde_json::json;
 
 use crate::position::signed;
-use crate::timers::{SWEPT_MAX, decode, encode_parameters};
+use crate::writer::timers::{SWEPT_MAX, decode, encode_parameters};
 use crate::{Result, Step, StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 
 use super::claim::lanes_for;

@@ -1,4 +1,8 @@
 //! Writes to the database, and the reads that only prepare them. They are for the recorder of the engine and for upgrades.
+//!
+//! `timers` has the batches for the lane of timers.
+
+pub(crate) mod timers;
 
 use std::collections::BTreeMap;
 
@@ -11,7 +15,7 @@ use super::error::Result;
 use super::filter::RunCursor;
 use super::reader::HistoryReader;
 use super::settings::{SettingsChange, StoredSettings};
-use super::timers::{StoredTimer, TimerBatch, TimersWritten};
+use timers::{StoredTimer, TimerBatch, TimersWritten};
 
 #[async_trait]
 pub trait HistoryWriter: HistoryReader + ClusterBinding {

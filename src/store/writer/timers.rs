@@ -3,7 +3,7 @@
 use chrono_flow_model::{JobId, Timer, Trigger, UnixMs};
 
 /// One transaction deletes at most this many rows that it has to search for.
-pub(super) const SWEPT_MAX: i64 = 100_000;
+pub(crate) const SWEPT_MAX: i64 = 100_000;
 
 /// The rows for one transaction. Deletions come after `put`.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -40,7 +40,7 @@ pub type StoredTimer = (u64, Option<Timer>);
 
 impl TimerBatch {
     /// The result for a step from `from` to `to`, if a lane at `up_to` must not take it. A late batch could bring back deleted timers.
-    pub(super) fn refusal(&self, up_to: i64, from: i64, to: i64) -> Option<TimersWritten> {
+    pub(crate) fn refusal(&self, up_to: i64, from: i64, to: i64) -> Option<TimersWritten> {
         if self.kind == TimerBatchKind::Changes && up_to < from {
             return Some(TimersWritten::Lost);
         }
@@ -48,18 +48,18 @@ impl TimerBatch {
     }
 
     /// The jobs whose rows must go, and the position before which all rows must go. None if no search is needed.
-    pub(super) fn sweep(&self, position: (i64, i64)) -> Option<(Vec<i64>, (i64, i64))> {
+    pub(crate) fn sweep(&self, position: (i64, i64)) -> Option<(Vec<i64>, (i64, i64))> {
         let jobs = Vec::from_iter(self.deleted_jobs.iter().map(|job| job.0));
         if self.kind == TimerBatchKind::EndOfAnew { Some((jobs, position)) } else { (!jobs.is_empty()).then_some((jobs, (0, 0))) }
     }
 }
 
-pub(super) fn encode_parameters(timer: &Timer) -> Option<String> {
+pub(crate) fn encode_parameters(timer: &Timer) -> Option<String> {
     (!timer.parameters.is_empty()).then(|| serde_json::json!(timer.parameters).to_string())
 }
 
 /// Takes the columns of `timers_import.sql`.
-pub(super) fn decode(
+pub(crate) fn decode(
     (number, job, at, trigger, key, owner, parameters): (i64, i64, i64, String, String, String, Option<String>),
 ) -> StoredTimer {
     let number = number.unsigned_abs();
