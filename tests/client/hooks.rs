@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use chrono_flow_model::secrets::signature;
+use chrono_flow_model::jobs::request::signature;
 use chrono_flow_test_support::api::{Api, Response};
 use chrono_flow_test_support::backups::{Admin, files_with};
 use ring::hmac;
@@ -188,9 +188,10 @@ fn files_create_and_prune_hooks_and_only_its_first_response_has_the_key() {
     let mut shown = admin.ok("apply -f all.yaml 2>&1");
     let key = admin.ok("hook new-key a/h");
     admin.fails("hook set a/h --parameter B=/1", "a parameter that the job or a later step declares");
+    admin.fails("hook set a/../h --job a/job", "URL");
     shown += &admin.ok("hook set a/h --parameter A=/1");
     write(&[&admin.ok("export")]);
-    assert!(admin.ok("apply -f all.yaml 2>&1").contains("2 unchanged"));
+    assert!(admin.ok("apply -f all.yaml 2>&1").contains("no changes"));
     let send = |api: &Api| call(api, "a/h", &key, "[12345678901234567890123, 1.10]");
     assert_eq!(output(&api, send(&api)), "1.10");
 

@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
+use crate::jobs::request::signature;
 use crate::notifications::target::read_key;
-use crate::secrets::signature;
 use crate::variants::variants;
 use crate::{Misfit, UnixMs};
 

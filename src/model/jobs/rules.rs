@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use crate::{Action, EnvValue, JobSpec, Misfit, Retry, UnixMs, WhenClosed};
 
 use super::parameters::{self, Parameters};
+use super::request::template;
 
 /// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
 const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at", "after"]];
@@ -47,6 +48,7 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
             return Err(Misfit::value("stdin", "a job with `http`", "`http.body`"));
         }
         request.check()?;
+        template::check(request)?;
     }
     Ok(())
 }

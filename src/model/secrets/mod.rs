@@ -1,14 +1,13 @@
 //! The secrets that the cluster stores for jobs (PROTOCOL L4). Pure.
 //!
 //! - `path`: their names, and the search up the folders. `sealed`: a value in the ledger.
-//! - `handed`: the values that travel with one staged run. `signature` signs a request with one.
+//! - `handed`: the values that travel with one staged run.
 //!
 //! No type with a plain value shows it in its `Debug` output.
 
 mod handed;
 mod path;
 mod sealed;
-pub mod signature;
 
 pub use crate::runs::secret_sources::{SOURCES_MAX, SecretSource, SourceKind, join_sources, split_sources};
 pub use handed::{Handed, HandedSecret};

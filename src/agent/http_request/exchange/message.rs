@@ -7,8 +7,8 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::de::IgnoredAny;
 
 use chrono_flow_model::flows::member::{SHARD_VARIABLE, SHARDS_VARIABLE};
+use chrono_flow_model::jobs::request::signature;
 use chrono_flow_model::jobs::request::{KEY_HEADER, KEY_VARIABLE};
-use chrono_flow_model::secrets::signature;
 use chrono_flow_model::{HttpRequest, Method, UnixMs};
 use chrono_flow_platform::net::Request;
 

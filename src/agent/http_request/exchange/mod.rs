@@ -17,8 +17,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
+use chrono_flow_model::jobs::request::signature::SIGNATURE;
 use chrono_flow_model::runs::response::UnexpectedStatus;
-use chrono_flow_model::secrets::signature::SIGNATURE;
 use chrono_flow_model::{HttpRequest, RequestPart, Stream};
 use chrono_flow_platform::net::{Request, Response, retry_after};
 use chrono_flow_platform::os::clock;

@@ -12,8 +12,8 @@ mod teams;
 use serde_json::json;
 use url::Url;
 
+use chrono_flow_model::jobs::request::signature;
 use chrono_flow_model::notifications::target::read_key;
-use chrono_flow_model::secrets::signature;
 use chrono_flow_model::{TargetKind, UnixMs};
 
 use super::letter::Letter;

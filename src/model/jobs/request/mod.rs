@@ -1,7 +1,8 @@
 //! The request of an HTTP job. Its URL, each header and its body are a text or the name of a secret.
 //!
-//! - `template` replaces `${NAME}` in these texts.
+//! - `template` replaces `${NAME}` in these texts. `signature` signs a request.
 
+pub mod signature;
 pub mod template;
 
 use std::collections::BTreeMap;
@@ -11,7 +12,6 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::{Value, json};
 
-use crate::secrets::signature;
 use crate::{EnvValue, Misfit, limits};
 
 /// The header by which a server recognises a repeated request, and the variable with its value.
@@ -285,7 +285,7 @@ impl HttpRequest {
         if let Some(name) = [signature::TIMESTAMP, signature::SIGNATURE].iter().find(|name| self.sign.is_some() && self.has_header(name)) {
             return Err(Misfit::value("http.headers", format!("`{name}`"), "other headers, because `http.sign` sets this one"));
         }
-        template::check(self)
+        Ok(())
     }
 
     /// The URL for everybody who can see the job.

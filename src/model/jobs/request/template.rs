@@ -65,7 +65,7 @@ pub fn expand<'v>(request: &HttpRequest, value: impl Fn(&str) -> Option<&'v str>
 }
 
 /// Finds the mistakes that no values can mend.
-pub(super) fn check(request: &HttpRequest) -> Result<(), Misfit> {
+pub(crate) fn check(request: &HttpRequest) -> Result<(), Misfit> {
     match expand(request, |_| Some("x")) {
         Err(Unfit::Job(misfit)) => Err(misfit),
         _ => Ok(()),
