@@ -376,6 +376,7 @@ impl Core {
 
     /// Asks back due runs that wait at full workers: those that would start too late, and those for which another worker has a free slot.
     pub fn ask_back_stuck(&mut self, ledger: &Ledger, now: UnixMs, fleet: &Fleet, has_started: impl Fn(RunId) -> bool) {
+        self.releases.note_starts(&has_started);
         let mut stuck = self.stuck(now, has_started);
         self.moved.retain(|_, at| now.since(*at) < MOVE_AGAIN_MS);
         self.full_workers = stuck.iter().map(|(session, _)| *session).collect();

@@ -21,6 +21,8 @@ const LOOK_AGAIN_MS: i64 = 250;
 const PERIOD_MS: i64 = 500;
 /// The open runs of a job for each slot of its workers, before it has shown its pace.
 const RUNS_PER_SLOT: u64 = 2;
+/// A request frees its slot after 50 ms.
+const REQUESTS_PER_SLOT: u64 = 16;
 /// The released timers of one job, with those that wait for a retry or a later step. Each look at the gate visits all its runs.
 const RELEASED_MAX: u64 = 10_000;
 const RELEASED_AT_GATE_MAX: u64 = 256;
@@ -36,7 +38,7 @@ pub struct Releases {
     /// The next look at each job with waiting timers.
     looks: BTreeSet<(UnixMs, JobId)>,
     look_times: BTreeMap<JobId, UnixMs>,
-    /// The open first runs of timers.
+    /// The first runs of timers that have a slot, or need one.
     runs: BTreeMap<RunId, JobId>,
     paces: BTreeMap<JobId, Pace>,
 }
@@ -44,6 +46,7 @@ pub struct Releases {
 /// The first runs of one job's timers.
 #[derive(Default)]
 struct Pace {
+    is_request: bool,
     open: u64,
     period: i64,
     ended: u64,
@@ -59,8 +62,9 @@ impl Pace {
             self.ended = 0;
             self.period = period;
         }
+        let per_slot = if self.is_request { REQUESTS_PER_SLOT } else { RUNS_PER_SLOT };
         // Without a worker, one run waits in the open, where it is reported as late.
-        let wanted = if slots == 0 { 1 } else { RUNS_PER_SLOT * slots + self.ended + self.ended_before };
+        let wanted = if slots == 0 { 1 } else { per_slot * slots + self.ended + self.ended_before };
         wanted.saturating_sub(self.open)
     }
 }
@@ -97,6 +101,15 @@ impl Releases {
                 }
             }
         }
+    }
+
+    /// Stops counting the requests that wait for their responses, so that those that hang hold up no other timer.
+    pub fn note_starts(&mut self, has_started: impl Fn(RunId) -> bool) {
+        self.runs.retain(|run, job| {
+            let Some(pace) = self.paces.get_mut(job).filter(|pace| pace.is_request && has_started(*run)) else { return true };
+            pace.open -= 1;
+            false
+        });
     }
 
     fn look_from(&mut self, ledger: &Ledger, job: JobId, earliest: UnixMs) {
@@ -153,7 +166,9 @@ impl Releases {
         let mut due = timers.waiting_times(id).take(room as usize).take_while(|at| *at <= up_to).peekable();
         let Some(job) = due.peek().and_then(|_| ledger.job(id)) else { return Vec::new() };
         let slots = fleet.takers(&job.spec, |health| health.level >= TIMERS).map(|health| u64::from(health.session.slots)).sum();
-        let room = self.paces.entry(id).or_default().room(slots, now);
+        let pace = self.paces.entry(id).or_default();
+        pace.is_request = job.spec.http.is_some();
+        let room = pace.room(slots, now);
         due.take(room as usize).map(|_| fleet.choose_from(TIMERS, ledger, &job, false)).collect()
     }
 }

@@ -3,7 +3,8 @@
 //! - `run`: one attempt, from its decision to its end. `ending`: that end as a sentence. `output`: what the command has printed.
 //! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
 //! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
-//! - `secret_sources`: the secrets that a run has used. `response`: the status that has failed a request. `timer`: a later run, or the delivery of a hook.
+//! - `secret_sources`: the secrets that a run has used. `response`: the status that has failed a request.
+//! - `timer`: a later run, or the delivery of a hook.
 
 pub mod cause;
 pub mod ending;

@@ -182,6 +182,23 @@ fn a_backlog_keeps_its_order_and_the_slots_busy_but_lets_fires_through() {
 }
 
 #[test]
+fn requests_that_hang_hold_up_no_other_timer_of_their_job() {
+    let mut world = World::new(DAY);
+    world.slots = 1;
+    world.worker_up("w", [].into());
+    world.apply(vec![Command::Raise { level: 7 }]);
+    let job = world.create(serde_json::from_value(json!({"name": "job", "http": {"url": "http://localhost/"}})).unwrap(), GOOD);
+    edit(&mut world, job, (0..100).map(|number| set(&number.to_string(), 0)));
+    for (s, have_started, open) in [(0, false, 16), (1, false, 16), (2, true, 32), (3, true, 48)] {
+        let mut fleet = world.fleet();
+        world.core.ask_back_stuck(&world.ledger, DAY + s * 1_000, &fleet, |_| have_started);
+        let plan = world.core.plan(&world.ledger, DAY + s * 1_000, &mut fleet, false);
+        world.apply(plan.first.into_iter().chain(plan.others).collect());
+        assert_eq!(world.ledger.open_runs_len(), open);
+    }
+}
+
+#[test]
 fn work_that_a_wrong_clock_has_touched_runs_at_its_true_time() {
     let mut world = world();
     let job = add(&mut world, json!({"name": "job", "overlap": "skip", "worker_selector": {"gpu": "yes"}}), GOOD);

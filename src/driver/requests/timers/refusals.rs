@@ -72,7 +72,7 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
             too_many(cause, "Wait until some have ended, delete some, or ask an admin to raise the limit")
         }
         TimerResult::ClusterFull => too_many(
-            format!("all timers have reached their limit of {} MiB, and this folder has no reserve left", TIMERS_BYTES_MAX >> 20),
+            format!("all timers and jobs have reached their limit of {} MiB, and this folder has no reserve left", TIMERS_BYTES_MAX >> 20),
             "Wait until some have ended, or delete some",
         ),
         TimerResult::RecordFull => {
