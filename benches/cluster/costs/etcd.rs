@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::json;
 
 use crate::api::Api;
 use crate::cluster::{own_address, process, wait_for};
@@ -37,6 +39,11 @@ impl Etcd {
         let leader = (1..=3).map(api).find(leads).context("etcd has lost its leader")?;
         println!("{}", leader.get("/version")?);
         Ok(Etcd { members, leader, _dir: dir })
+    }
+
+    /// The first words and the body of a request.
+    pub fn put(key: &str, value: &str) -> (String, String) {
+        ("POST /v3/kv/put".into(), json!({"key": BASE64_STANDARD.encode(key), "value": BASE64_STANDARD.encode(value)}).to_string())
     }
 
     pub fn cpu_ms(&self) -> Result<f64> {

@@ -1,5 +1,5 @@
-//! Costs as ratios: `throughput`, `lateness` and `history` beside bare loops, `rest` and `writes` beside `etcd`, and `stuck` beside a
-//! promise.
+//! Costs as ratios: `throughput`, `lateness` and `history` beside bare loops, `rest`, `writes` and `timers` beside `etcd`, and `stuck`
+//! beside a promise.
 
 mod etcd;
 pub mod history;
@@ -7,4 +7,5 @@ pub mod lateness;
 pub mod rest;
 pub mod stuck;
 pub mod throughput;
+pub mod timers;
 pub mod writes;

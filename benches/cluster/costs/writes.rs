@@ -3,8 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
@@ -17,7 +15,7 @@ use crate::support::versus::body;
 
 use super::etcd::Etcd;
 
-const CONNECTIONS: usize = 64;
+pub const CONNECTIONS: usize = 64;
 const REQUESTS: usize = 100 * CONNECTIONS;
 
 pub fn run(effort: Effort) -> Result<()> {
@@ -35,8 +33,7 @@ pub fn run(effort: Effort) -> Result<()> {
         recorded((2 * round + 1) * REQUESTS)?;
         let edited = rate(&api, numbers().map(|n| (format!("PATCH /jobs/{}", n + 2), r#"{"command": ": edited"}"#.into())))?;
         recorded((2 * round + 2) * REQUESTS)?;
-        let put = |n| json!({"key": BASE64_STANDARD.encode(&*job(n).name), "value": BASE64_STANDARD.encode(body(&job(n)))}).to_string();
-        rounds.push((created, edited, rate(&etcd.leader, numbers().map(|n| ("POST /v3/kv/put".into(), put(n))))?));
+        rounds.push((created, edited, rate(&etcd.leader, numbers().map(|n| Etcd::put(&job(n).name, &body(&job(n)))))?));
     }
     print_ratio("creations, by etcd's puts", rounds.iter().map(|(created, _, put)| (*created, *put)), "2");
     print_ratio("edits, by creations", rounds.iter().map(|(created, edited, _)| (*edited, *created)), "0.9");
@@ -44,11 +41,11 @@ pub fn run(effort: Effort) -> Result<()> {
 }
 
 /// The client shares the processors with the servers, so it has one thread and does as little as it can.
-fn rate(api: &Api, requests: impl Iterator<Item = (String, String)>) -> Result<f64> {
+pub fn rate(api: &Api, requests: impl Iterator<Item = (String, String)>) -> Result<f64> {
     let headers = format!("HTTP/1.1\r\nhost: {}\r\ncontent-type: application/json\r\ncontent-length:", api.address);
     let requests: Vec<String> = requests.map(|(line, body)| format!("{line} {headers} {}\r\n\r\n{body}", body.len())).collect();
     let (runtime, began) = (tokio::runtime::Builder::new_current_thread().enable_all().build()?, Instant::now());
-    runtime.block_on(futures::future::try_join_all(requests.chunks(REQUESTS / CONNECTIONS).map(|part| send(&api.address, part))))?;
+    runtime.block_on(futures::future::try_join_all(requests.chunks(requests.len() / CONNECTIONS).map(|part| send(&api.address, part))))?;
     Ok(requests.len() as f64 / began.elapsed().as_secs_f64())
 }
 
@@ -61,7 +58,9 @@ async fn send(address: &str, requests: &[String]) -> Result<()> {
         head.make_ascii_lowercase();
         let mut body = vec![0; head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0").parse()?];
         stream.read_exact(&mut body).await?;
-        ensure!(head.starts_with("http/1.1 20"), "{head}{}", String::from_utf8_lossy(&body));
+        let body = String::from_utf8(body)?;
+        // A batch has its errors in the body.
+        ensure!(head.starts_with("http/1.1 20") && !body.contains(r#""error":{"#), "{head}{body}");
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ pub fn in_a_cluster(effort: Effort) -> Result<()> {
         bare::runtime()?.block_on(migrate(&PostgresConfig::new(&cluster.postgres.url())))?;
         fill(count, "json")?.iter().try_for_each(|sql| cluster.database.execute(sql, &[]).map(drop))?;
         let leader = timed("first start", || cluster.start_all())?;
-        cluster.controllers.values().try_for_each(|controller| at_rest(controller, count))?;
+        cluster.controllers.values().try_for_each(|controller| at_rest(controller, count, "job"))?;
         let mut probes = Probes::start(&cluster.api(leader), Fifo::new(cluster.dir.path())?)?;
         probes.during("quiet", || Ok(()))?;
         let mut new = cluster.new_controller(4, &flags)?;
@@ -59,11 +59,11 @@ pub fn in_a_cluster(effort: Effort) -> Result<()> {
             Ok(())
         })?;
         println!("peak of the leader: {:.0} MB", peak_bytes(cluster.controller(leader)?.pid()?)? / 1e6);
-        at_rest(&new, count)?;
+        at_rest(&new, count, "job")?;
         cluster.controllers.insert(4, new);
         probes.during("takeover", || kill_leader(&mut cluster).map(drop))?;
         probes.during("restart of the killed one", || cluster.start_all().map(drop))?;
-        at_rest(cluster.controller(leader)?, count)?;
+        at_rest(cluster.controller(leader)?, count, "job")?;
         probes.print()?;
     }
     Ok(())
@@ -82,7 +82,7 @@ pub fn on_one_server(effort: Effort) -> Result<()> {
             server.bury();
             server.start()?;
             timed(name, || wait_for(name, LOOK_AGAIN, || Ok(api.get("/readyz").and_then(|_| api.get(&format!("/jobs/{count}"))).is_ok())))?;
-            at_rest(&server, count)?;
+            at_rest(&server, count, "job")?;
         }
         let mut probes = Probes::start(&api, Fifo::new(dir.path())?)?;
         probes.during("quiet", || Ok(()))?;
@@ -105,19 +105,19 @@ fn snapshots(server: &Process) -> Result<Vec<String>> {
     Ok(names.filter(|name| name.starts_with("snapshot-") && !name.ends_with(".tmp")).collect())
 }
 
-fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
+pub fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
     let began = Instant::now();
     step().inspect(|_| println!("{name}: {:.1} s", began.elapsed().as_secs_f64()))
 }
 
 /// Waits until the process has built its indexes. The memory includes the program itself.
-fn at_rest(process: &Process, count: usize) -> Result<()> {
+pub fn at_rest(process: &Process, count: usize, item: &str) -> Result<()> {
     let (pid, mut cpu) = (process.pid()?, [0.0]);
     wait_for("rest", Duration::ZERO, || {
         cpu = per_second(3, || Ok([Cpu::of(pid)?.own_ms]))?;
         Ok(cpu[0] < REST_MS_MAX)
     })?;
-    println!("{:.0} bytes a job, {:.1} CPU-ms a second", resident_bytes(pid)? / count as f64, cpu[0]);
+    println!("{:.0} bytes a {item}, {:.1} CPU-ms a second", resident_bytes(pid)? / count as f64, cpu[0]);
     Ok(())
 }
 

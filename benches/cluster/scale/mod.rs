@@ -1,9 +1,10 @@
-//! The largest sizes: `millions` of jobs, and a `fleet` of `light` workers. Each runs at a tenth of its size and then in full, or with
-//! `quick` only at the tenth. `CHRONO_FLOW_BENCH_PERCENT` chooses one size.
+//! The largest sizes: `millions` of jobs and of `timers`, and a `fleet` of `light` workers. Each runs at a tenth of its size and then in
+//! full, or with `quick` only at the tenth. `CHRONO_FLOW_BENCH_PERCENT` chooses one size.
 
 pub mod fleet;
 pub mod light;
 pub mod millions;
+pub mod timers;
 
 use anyhow::Result;
 
