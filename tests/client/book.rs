@@ -13,6 +13,8 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("docs/install.md", &["cargo install"]),
     // tests/compose/walk.rs runs these.
     ("docs/compose.md", &[""]),
+    // generated.rs runs this.
+    ("docs/api.md", &["openapi-python-client"]),
     // notified.rs runs these.
     ("docs/notifications.md", &[""]),
     // The tests of backups below run these.

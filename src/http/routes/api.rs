@@ -547,15 +547,20 @@ pub const ROUTES: &[Route] = &[
     route("GET", "/readyz", ANYONE, "Returns 200 if this controller is ready, otherwise 503 with the reasons.", by!(health::ready))
         .takes(&["worker"])
         .answers(&[(200, Json(object))]),
-    route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(describe)).answers(&[(200, Json(object))]),
+    route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(describe))
+        .takes(&["compact"])
+        .answers(&[(200, Json(object))]),
     route("GET", "/", ANYONE, "Lists the main paths. Browsers are redirected to `/ui/`.", by!(health::index))
         .answers(&[(200, Json(object))]),
 ];
 
 /// `GET /openapi.json`
-async fn describe(context: Arc<Context>, _: Request) -> Answer {
+async fn describe(context: Arc<Context>, request: Request) -> Answer {
     static DOCUMENT: LazyLock<Value> = LazyLock::new(|| openapi::document(ROUTES));
     let mut document = DOCUMENT.clone();
+    if request.query.boolean("compact")? == Some(true) {
+        openapi::make_compact(&mut document["paths"]);
+    }
     if !context.site.prefix.is_empty() {
         document["servers"][0]["url"] = json!(context.site.prefix);
     }

@@ -13,7 +13,7 @@ use chrono_flow_api::views::problem::ProblemView;
 use super::route::{Content, Route};
 use parameters::parameter;
 use schemas::Schemas;
-pub use schemas::named;
+pub use schemas::{make_compact, named};
 
 const LICENSE: &str = "MIT OR Apache-2.0";
 
@@ -53,7 +53,8 @@ pub fn document(routes: &[Route]) -> Value {
         "hook_key": bearer("The key of a hook with `verify: token`. Other hooks check the headers of their sender."),
     });
     let license = json!({"name": LICENSE, "identifier": LICENSE});
-    let about = "A distributed job scheduler: cron for many machines. docs/api.md explains the concepts, such as when changes take effect.";
+    let about = "A distributed job scheduler: cron for many machines. docs/api.md explains the concepts, such as when changes take effect. \
+        OpenAPI Generator needs `/openapi.json?compact=true`.";
     json!({
         "openapi": "3.1.0",
         "info": {"title": "Chrono-Flow", "version": env!("CARGO_PKG_VERSION"), "description": about, "license": license},

@@ -34,6 +34,7 @@ pub fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         }
         "key" if place == "path" => ("Your name for the timer.", json!({"type": "string", "minLength": 1}), json!("order-4711")),
         "job" if pattern == "/timers" => ("Only the job with this id.", json!({"type": "integer", "minimum": 1}), json!(1)),
+        "compact" => ("Leaves out the `properties` beside the `$ref` of each body.", json!({"type": "boolean"}), json!(true)),
         "dry_run" => ("Only shows the effects, and changes nothing.", json!({"type": "boolean"}), json!(false)),
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
         "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),

@@ -137,14 +137,14 @@ impl Schemas {
 
     fn make_field_of_patch(&mut self, field: &mut Value) {
         self.make_patch(field);
-        let null = json!({"type": "null"});
+        let reset = json!({"type": "null"});
         if let Some(Value::Array(options)) = field.get_mut("anyOf") {
-            options.retain(|option| *option != null);
-            options.push(null);
+            options.retain(|option| *option != reset);
+            options.push(reset);
         } else if !form::takes(field, "null") {
             let mut value = std::mem::replace(field, json!({}));
             move_keywords(&mut value, field, &["description"]);
-            field["anyOf"] = json!([value, null]);
+            field["anyOf"] = json!([value, reset]);
         }
     }
 
@@ -154,6 +154,14 @@ impl Schemas {
         debug_assert!(*known == schema, "two schemas have the name {name}. Add one to RENAMED:\n{known}\n{schema}");
         json!({"$ref": format!("{COMPONENTS}{name}")})
     }
+}
+
+/// Removes the fields that `Schemas::body` has put beside references. OpenAPI 3.1 allows them, but OpenAPI Generator can't read them.
+pub fn make_compact(part: &mut Value) {
+    if part.get("$ref").is_some() {
+        take(part, "properties");
+    }
+    part.as_object_mut().into_iter().flatten().for_each(|(_, inner)| make_compact(inner));
 }
 
 fn public_name(name: &str) -> &str {
