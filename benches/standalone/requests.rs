@@ -17,6 +17,9 @@ use crate::support::figures::{Cpu, children_of, median, print_ratio, proportiona
 use crate::support::{Effort, directory, now, sleep_until};
 use crate::throughput::{AHEAD_MS, COUNT_FROM_MS, history, wait_recorded};
 
+/// A low estimate, for the time that a round needs to get ready.
+const JOBS_STORED_PER_MS: usize = 2;
+
 pub fn rate(effort: Effort) -> Result<()> {
     let runs = effort.pick(20_000, 6_000);
     println!("\n## Requests: {runs} due at one instant, {SLOTS} slots, a new connection each, up to the last row of history\n");
@@ -72,7 +75,7 @@ fn check_log(nginx: &mut Nginx, requests: usize) -> Result<()> {
 
 /// nginx passes the requests on to a listener that never responds.
 pub fn waiting(effort: Effort) -> Result<()> {
-    let runs = effort.pick(2_000, 400);
+    let runs = effort.pick(2_000, 1_000);
     println!("\n## Waiting requests: {runs} at once, {SLOTS} slots. This needs {} open files (`ulimit -n`)\n", 6 * (runs + SLOTS as usize));
     let silent = TcpListener::bind("127.0.0.1:0")?;
     silent.set_nonblocking(true)?;
@@ -90,11 +93,12 @@ pub fn waiting(effort: Effort) -> Result<()> {
 
 /// Starts a server whose requests are all due at one instant. Returns shortly before it decides on them.
 fn prepare(dir: &std::path::Path, url: &str, runs: usize) -> Result<(Server, UnixMs)> {
-    let instant = now() + AHEAD_MS;
+    let instant = now() + AHEAD_MS + (runs / JOBS_STORED_PER_MS) as i64;
     let request: JobSpec = serde_json::from_value(json!({"name": "request", "http": {"url": url}}))?;
     let job = |n| JobSpec { command: Default::default(), http: request.http.clone(), ..burst::once(&format!("once {n}"), instant) };
     server::populate(dir, (0..runs).map(job))?;
     let server = Server::start(dir, SLOTS)?;
+    ensure!(now() < instant - COUNT_FROM_MS, "the machine is too busy: the server was not ready in time");
     sleep_until(instant - COUNT_FROM_MS);
     Ok((server, instant))
 }
