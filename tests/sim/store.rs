@@ -8,12 +8,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
-    AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Timer, Unexplained, UnixMs,
 };
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{
     ChangeRecord, Claim as Standing, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch,
-    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
+    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings, StoredTimer,
+    TimerBatch, TimerBatchKind, TimersWritten,
 };
 
 use crate::random::Random;
@@ -42,6 +43,8 @@ pub struct State {
     pub kept: Kept,
     /// Rows that a restored backup has changed or removed.
     pub undone: BTreeSet<RunId>,
+    /// A restore has taken back changes of timers, and none has followed.
+    lacks_timers: bool,
     /// The secret of the controllers. Without one, they record no settings.
     pub secret: Option<Arc<ClusterSecret>>,
 }
@@ -52,6 +55,10 @@ pub struct Kept {
     claimed_by: u64,
     changes_at: u64,
     runs_at: u64,
+    timers_at: u64,
+    timers: BTreeMap<u64, (Place, Timer)>,
+    /// The timers that lost ledgers have left.
+    pub inherited: Vec<Timer>,
     /// Includes deleted jobs.
     jobs: BTreeMap<JobId, (Place, JobRecord)>,
     revisions: BTreeMap<(JobId, Revision), JobRecord>,
@@ -86,6 +93,7 @@ impl State {
             stalled: None,
             kept: Kept::default(),
             undone: BTreeSet::new(),
+            lacks_timers: false,
             secret: None,
         }
     }
@@ -100,7 +108,12 @@ impl State {
     pub fn restore(&mut self, backup: Kept) {
         let changed = self.kept.rows.iter().filter(|(id, row)| backup.rows.get(id) != Some(row)).map(|(id, _)| *id);
         self.undone.extend(changed);
+        self.lacks_timers |= self.kept.timers != backup.timers;
         self.kept = backup;
+    }
+
+    pub fn check_timers_ended(&self) {
+        check!(TimersRecorded, self.kept.timers.is_empty() || self.lacks_timers, "the store still has {:?}", self.kept.timers);
     }
 }
 
@@ -114,7 +127,8 @@ impl Kept {
             return Err(StoreError::ClaimedBy(self.claimed_by));
         }
         if ledger > self.claimed_by {
-            (self.claimed_by, self.changes_at, self.runs_at) = (ledger, 0, 0);
+            (self.claimed_by, self.changes_at, self.runs_at, self.timers_at) = (ledger, 0, 0, 0);
+            self.inherited.extend(self.timers.values().map(|(_, timer)| timer.clone()));
         }
         Ok(Standing { newest_job: self.jobs.keys().last().map_or(0, |id| id.0).max(self.reserved.0) })
     }
@@ -171,6 +185,25 @@ impl Kept {
         Ok(())
     }
 
+    fn record_timers(&mut self, step: Step, batch: TimerBatch) -> Result<TimersWritten> {
+        self.check(step.ledger)?;
+        if batch.kind == TimerBatchKind::Changes && self.timers_at < step.from {
+            return Ok(TimersWritten::Lost);
+        }
+        if self.timers_at < step.to {
+            let place = (step.ledger, step.to);
+            self.timers.extend(batch.put.into_iter().map(|timer| (timer.number, (place, timer))));
+            self.timers.retain(|number, (written, timer)| {
+                let is_outdated = batch.kind == TimerBatchKind::EndOfAnew && *written < place;
+                !is_outdated && !batch.gone.contains(number) && !batch.deleted_jobs.contains(&timer.job)
+            });
+            if batch.kind != TimerBatchKind::Anew {
+                self.timers_at = step.to;
+            }
+        }
+        Ok(TimersWritten::Done)
+    }
+
     fn record_runs(&mut self, step: Step, batch: RecordBatch) -> Result<Recorded> {
         self.check(step.ledger)?;
         let lost_after = (self.runs_at < step.from).then_some(self.runs_at);
@@ -178,6 +211,7 @@ impl Kept {
             // A correction may come without its place in the flow, and without its backfill.
             record.run.backfill_id = record.run.backfill_id.or_else(|| self.rows.get(&record.run.id)?.1.backfill_id);
             record.run.flow = record.run.flow.or_else(|| self.rows.get(&record.run.id)?.1.flow.clone());
+            record.run.key = record.run.key.or_else(|| self.rows.get(&record.run.id)?.1.key.clone());
             let place = (step.ledger, record.ledger_index);
             let known = self.rows.get(&record.run.id).map(|(place, _)| *place);
             if known.is_none_or(|known| known < place) || mutation::is(Mutation::UnguardedRow) {
@@ -277,6 +311,9 @@ impl HistoryReader for Client {
         })
         .await
     }
+    async fn has_keys(&self) -> Result<bool> {
+        Ok(self.lock().kept.rows.values().any(|(_, run)| run.key.is_some()))
+    }
     async fn last_runs(&self, _: &[JobId]) -> Result<Vec<Run>> {
         not_here()
     }
@@ -345,6 +382,18 @@ impl HistoryWriter for Client {
             tokio::time::sleep(Duration::from_millis(ms)).await;
         }
         self.call(|kept| kept.record_runs(step, batch)).await
+    }
+    async fn record_timers(&self, step: Step, batch: TimerBatch) -> Result<TimersWritten> {
+        self.lock().lacks_timers = false;
+        self.call(|kept| kept.record_timers(step, batch)).await
+    }
+    async fn timers_to_import(&self, after: u64, _: u32) -> Result<Vec<StoredTimer>> {
+        // A call takes random time, which would change the histories without timers.
+        if self.lock().kept.timers.is_empty() {
+            return Ok(Vec::new());
+        }
+        let stored = |(number, (_, timer)): (&u64, &(Place, Timer))| (*number, Some(timer.clone()));
+        self.call(|kept| Ok(kept.timers.range(after + 1..).take(JOBS_AT_ONCE).map(stored).collect())).await
     }
     async fn add_due(&self, _: Option<UnixMs>, _: UnixMs, _: Vec<(Scope, i32, u64)>) -> Result<bool> {
         not_here()

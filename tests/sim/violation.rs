@@ -141,6 +141,14 @@ pub enum Check {
     /// A worker starts a command only with values that its revision allows, and refuses no others.
     ValuesObeyRules,
 
+    // ---- timers, hooks and requests
+    /// The answer to a call about a timer says what has happened, and stays true (M2, M3, M5).
+    AnswerIsTrue,
+    /// An accepted timer or delivery waits in order, and then runs (M4, M7).
+    NeverDropped,
+    /// The retry of a request obeys `final_status` and `Retry-After`, and has the right idempotency key.
+    RetryFollowsResponse,
+
     // ---- workers
     /// A value leaves its seal only for a run whose revision names it, and lies in its folder (L4).
     OnlyOwnSecrets,
@@ -170,7 +178,7 @@ pub enum Check {
     ResultKept,
 
     // ---- teams
-    /// No assignment breaks `workers` or `runs_max` (L1, L2).
+    /// No assignment breaks `workers` or `runs_max`, and no timer `timers_max` (L1, L2, M6).
     PolicyHolds,
     /// No folder misses a fire because another one is more urgent (L3).
     NobodyStarves,
@@ -180,6 +188,8 @@ pub enum Check {
     HistoryRecorded,
     /// It has the same jobs as the ledger (F1, F6).
     JobsRecorded,
+    /// It has no timer that has ended, and a new ledger drops none of its timers (F9).
+    TimersRecorded,
 
     // ---- progress, after all faults are repaired
     LeaderElected,

@@ -233,9 +233,11 @@ impl Witness {
         let mut left = self.ledger.open_runs_of(job).filter(|run| (is_deleted || !run.is_by_hand) && run.recalled.is_none());
         // A worker may bring the run of a lost ledger later in the same entry.
         let is_brought = |run: &OpenRun| self.earlier.contains(&run.id) && !before.has_run(run.id);
+        // The runs of a timer wait for the end of a pause (PROTOCOL M4).
+        let is_held = |run: &OpenRun| !is_deleted && run.assigned.is_none() && self.ledger.key_of(run.id).is_some();
         check_eq!(
             PauseTakesBack,
-            left.find(|run| !self.ledger.is_spread(run.id) && !is_brought(run)),
+            left.find(|run| !self.ledger.is_spread(run.id) && !is_brought(run) && !is_held(run)),
             None,
             "a run of a paused or deleted job is left alone"
         );
@@ -298,7 +300,7 @@ impl Witness {
         }
     }
 
-    /// A paused job gets no further attempts, except of manual runs.
+    /// A paused job gets no further attempts, except of manual runs and timers.
     fn check_retry(&mut self, before: &Ledger, id: RunId) {
         let Some(run) = self.ledger.open_run(id).filter(|run| run.trigger == Trigger::Retry && before.run(id).is_none()) else { return };
         if run.retry_of.is_some_and(|first| self.earlier.contains(&first)) {
@@ -307,7 +309,7 @@ impl Witness {
         let is_on = self.ledger.packed_job(run.job).is_some_and(|job| job.head().is_enabled);
         check!(
             NoRetryWhilePaused,
-            is_on || run.is_by_hand || self.earlier.contains(&id),
+            is_on || run.is_by_hand || self.ledger.key_of(id).is_some() || self.earlier.contains(&id),
             "job {} is paused, and gets a retry: {run:?}",
             run.job
         );
@@ -367,7 +369,7 @@ impl Witness {
         }
         // The instant of a manual run is the time of its request.
         let early_ms = origin.scheduled_at.since(DAY + now_ms as i64);
-        let is_early = early_ms > EARLY_MS_MAX && !origin.is_by_hand && !self.were_clocks_wrong;
+        let is_early = early_ms > EARLY_MS_MAX && (!origin.is_by_hand || origin.trigger.is_timer()) && !self.were_clocks_wrong;
         check!(NoEarlyStart, !is_early, "run {run} of job {job} starts {early_ms} ms before its instant");
         let Some(open) = self.ledger.open_run(run) else { return };
         let overlap = open.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);

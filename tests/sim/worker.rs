@@ -10,7 +10,7 @@ use anyhow::Result;
 use chrono_flow_agent::cluster::calls::Caller;
 use chrono_flow_agent::guardian::Leftover;
 use chrono_flow_agent::recover::{Past, Remains, recover};
-use chrono_flow_agent::runs::{Action, Captured, Ended, Launch, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
+use chrono_flow_agent::runs::{Action, Captured, Ended, Exit, Launch, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
 use chrono_flow_agent::{AgentRequest, PendingReply, SessionRequest};
 use chrono_flow_driver::{Call, CallResult};
 use chrono_flow_model::{Epoch, NodeId, OutputPart, RunId, Stream, Values, WorkerId};
@@ -22,6 +22,7 @@ use crate::controller::CLUSTER;
 use crate::flows::written;
 use crate::guardian::{Guardian, Notice, Order, Process, Started, habit};
 use crate::network::{Ask, Message, Packet, PeerAsk, PeerTold, Place};
+use crate::promises::requests;
 use crate::random::Random;
 use crate::worker_tasks::WorkerTasks;
 
@@ -92,7 +93,8 @@ pub struct Agent {
     /// Answers that wait until the journal is written.
     answers: Vec<(Place, Message)>,
     replies: Vec<PendingReply>,
-    outputs: BTreeMap<Token, u64>,
+    /// The runs whose output is still open.
+    outputs: BTreeMap<Token, Arc<Launch>>,
     values: BTreeMap<Token, Values>,
     /// The length of the journal when it was last rewritten.
     rewritten_len: usize,
@@ -354,7 +356,9 @@ impl Worker {
             Notice::TooLate { token } => agent.runs.spawn_failed(now, token, SpawnFailure::TooLate),
             Notice::Exited { token, exit } => {
                 agent.runs.exited(now, token, exit, now.wall());
-                agent.runs.captured(token, captured(agent.outputs.remove(&token).unwrap_or(0)));
+                let launch = agent.outputs.remove(&token);
+                let response = launch.as_deref().and_then(requests::failure).filter(|_| exit == Exit::Code(1));
+                agent.runs.captured(token, Captured { error: response.map(|it| it.error("", &[])), ..captured(launch) });
             }
             Notice::GroupGone { token } => {
                 agent.runs.wrote(token, Ok(agent.values.remove(&token).unwrap_or_default()));
@@ -478,7 +482,7 @@ impl Worker {
                     Record::Accepted { epoch, .. } => Some(*epoch),
                     _ => None,
                 });
-                agent.outputs.insert(token, habit(&launch)[2]);
+                agent.outputs.insert(token, launch.clone());
                 agent.values.insert(token, written(&launch));
                 let epoch = epoch.expect("what starts was accepted");
                 let order = Order::Spawn { token, launch, epoch, not_after_ms: not_after_us / 1_000 };
@@ -491,7 +495,7 @@ impl Worker {
                 }
             }
             Action::DiscardOutput { token } => drop(agent.outputs.remove(&token)),
-            Action::CloseOutput { token } => agent.runs.captured(token, captured(agent.outputs.remove(&token).unwrap_or(0))),
+            Action::CloseOutput { token } => agent.runs.captured(token, captured(agent.outputs.remove(&token))),
             Action::ReportEnded(ended) | Action::ReportAgain(ended) => {
                 for guardian in self.retired.iter_mut().map(|retired| &mut retired.guardian).chain([&mut self.guardian]) {
                     guardian.kept.retain(|_, kept| kept.launch.run != ended.run);
@@ -511,8 +515,8 @@ impl Worker {
     }
 }
 
-fn captured(bytes: u64) -> Captured {
-    match bytes {
+fn captured(launch: Option<Arc<Launch>>) -> Captured {
+    match launch.map_or(0, |launch| habit(&launch)[2]) {
         0 => Captured { inline: Some(Vec::new()), ..Captured::default() },
         bytes if bytes < SPOOLED_BYTES => {
             let parts = vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![b'x'; 8] }];

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono_flow_engine::api::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{Backfill, BackfillAction, BackfillState, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
-use chrono_flow_test_support::promises::{Ask, Call, Look, Ms, Shown, Story};
+use chrono_flow_test_support::promises::{Answer, Ask, Call, Look, Ms, Shown, Story};
 use serde_json::json;
 use tokio::sync::oneshot;
 
@@ -18,6 +18,7 @@ use super::jobs::TARGETS;
 use super::observer::Observer;
 
 const END_MS_MAX: u64 = 400_000;
+const NEEDS_MS_MAX: u64 = 10_000;
 /// A new leader has judged a deadline within this time.
 const JUDGING_MS: u64 = 8_000;
 /// Some histories go on until a job counts as hanging.
@@ -49,6 +50,7 @@ impl Sim {
         let mut observer = self.observer.take().unwrap();
         let coverage = coverage(&observer);
         self.complete(&mut observer);
+        self.check_stored_timers(&observer.story);
         (Story { looks: vec![before, after], targets: TARGETS.map(String::from).into(), ..observer.story }, coverage)
     }
 
@@ -90,11 +92,12 @@ impl Sim {
             let ledger = self.witness.ledger.clone();
             let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
             let roots = Vec::from_iter(jobs.filter(|job| job.spec.is_enabled && job.spec.after.is_empty()));
+            let with_timers = self.free_timers(END_MS_MAX.saturating_sub(until_ms.saturating_sub(self.now_ms)));
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
-            check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?}");
+            check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?}", ledger.timers().all().next());
             let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
             let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir() && ledger.health().doubted().next().is_none();
-            let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && is_recorded && is_back;
+            let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && with_timers.is_empty() && is_recorded && is_back;
             quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
 
             if (until_ms - self.now_ms) % 10_000 < 1_000 {
@@ -104,7 +107,10 @@ impl Sim {
                     self.mend_at(self.now_ms, Mend::Forgive);
                 }
             }
-            roots.into_iter().for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
+            roots
+                .into_iter()
+                .filter(|job| !with_timers.contains(&job.id))
+                .for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
             for Backfill { id, job_id, from, until, state, .. } in ledger.open_backfills().map(|open| open.progress.clone()) {
                 // A backfill pauses again and again at a time that a lost ledger has left unknown.
                 if state == BackfillState::Paused && !self.witness.earlier.is_empty() && until_ms - self.now_ms < END_MS_MAX / 2 {
@@ -119,6 +125,22 @@ impl Sim {
         }
     }
 
+    /// Timers wait without limit. So this resumes the jobs of their flows, and at last removes `needs`. Returns their roots.
+    fn free_timers(&mut self, waited_ms: u64) -> BTreeSet<JobId> {
+        let ledger = self.witness.ledger.clone();
+        let open = ledger.open_runs().map(|run| (run.id, run.job)).chain(ledger.waiting().map(|fire| (fire.id, fire.job)));
+        let jobs = open.filter(|(run, _)| ledger.key_of(*run).is_some()).map(|(_, job)| job).chain(ledger.timers().jobs());
+        let roots = BTreeSet::from_iter(jobs.map(|job| ledger.root_of(job)));
+        for job in ledger.jobs_after(JobId(0)).map(|job| job.unpack()).filter(|job| roots.contains(&ledger.root_of(job.id))) {
+            let mut spec = JobSpec { is_enabled: true, ..job.spec.clone() };
+            spec.needs.retain(|_| waited_ms < NEEDS_MS_MAX);
+            if spec != job.spec {
+                self.write_job(job.id, spec);
+            }
+        }
+        roots
+    }
+
     async fn look(&mut self, mut query: OccurrenceQuery) -> Look {
         self.await_leader().await;
         let ledger = &self.witness.ledger;
@@ -127,7 +149,11 @@ impl Sim {
         let (reply, mut answer) = oneshot::channel();
         self.ask(self.leader().unwrap(), async move |engine, _| {
             engine.catch_up().await;
-            look.failures.extend(engine.jobs_in_trouble(None).iter().map(|(job, health)| (job.0, u64::from(health.failures()))));
+            look.undone_timers = look.failures.clone();
+            for (job, health) in engine.jobs_in_trouble(None).iter() {
+                look.failures.insert(job.0, u64::from(health.failures()) - health.timers());
+                look.undone_timers.insert(job.0, health.timers());
+            }
             loop {
                 let page = engine.occurrences(query.clone()).await.expect("a page of occurrences");
                 look.occurrences.extend(page.occurrences.iter().map(|it| Shown::of(&json!(it))));
@@ -147,8 +173,9 @@ impl Sim {
     }
 
     /// Adds the answers to calls, the runs that were given up, and the gaps in the record.
-    fn complete(&self, Observer { story, requests, runs, .. }: &mut Observer) {
+    fn complete(&self, Observer { story, requests, runs, timer_calls, .. }: &mut Observer) {
         story.calls.extend(requests.iter().filter_map(|request| request.lock().unwrap().call.take()));
+        story.timer_calls.extend(timer_calls.lock().unwrap().drain(..).map(|(call, _)| call));
         let history = &self.witness.history;
         // A manual run that never began its flow is on record as one without later steps, and is repaired as such.
         let store = self.store.lock().unwrap();
@@ -162,7 +189,10 @@ impl Sim {
         let mut instants = BTreeSet::from_iter(fires.map(|(_, run)| run.scheduled_at.0));
         let manual = history.rows.values().filter(|(_, run)| run.trigger == Trigger::Manual).map(|(_, run)| run.scheduled_at.0);
         story.gaps.extend(manual.filter(|due| !instants.insert(*due) || due % 500 == 0).map(|due| due..=due));
-        for (command, run) in story.commands.iter_mut().zip(runs) {
+        let timers = history.rows.values().filter(|(_, run)| run.trigger.is_timer()).map(|(_, run)| run.scheduled_at.0);
+        let timers = timers.chain(story.timer_calls.iter().filter_map(|call| call.edit.due()));
+        story.gaps.extend(timers.filter(|due| instants.contains(due) || due % 1_000 == 0).map(|due| due..=due));
+        for (command, run) in story.commands.iter_mut().zip(runs.iter().map(|launch| &launch.run)) {
             let has_own_end = history.rows.get(run).is_some_and(|(_, row)| matches!(row.state, RunState::Succeeded | RunState::Failed));
             command.was_given_up = !has_own_end || history.lost.contains(run);
         }
@@ -173,6 +203,21 @@ impl Sim {
         story.outage_end = history.begun_after.map(|at| at.0);
         // These times are still to come, or have come twice (PROTOCOL H4, H5).
         story.gaps.extend(self.witness.were_clocks_wrong.then_some(Ms::MIN..=Ms::MAX - 1));
+        story.were_clocks_wrong = self.witness.were_clocks_wrong;
+        if !story.were_clocks_wrong && self.witness.earlier.is_empty() {
+            super::requests::check_retries(runs, &story.commands, history);
+        }
+    }
+
+    /// A timer of a lost ledger runs or is listed as unknown, unless it was changed.
+    fn check_stored_timers(&self, story: &Story) {
+        let store = self.store.lock().unwrap();
+        store.check_timers_ended();
+        for timer in store.kept.inherited.iter().filter(|timer| self.witness.ledger.has_job(timer.job)) {
+            let is_changed = story.timer_calls.iter().any(|it| it.key == timer.key && matches!(it.answer, Answer::Changed | Answer::None));
+            let has_row = store.kept.rows.contains_key(&timer.run_id()) || store.undone.contains(&timer.run_id());
+            check!(TimersRecorded, has_row || is_changed, "a new ledger has dropped {timer:?}");
+        }
     }
 }
 

@@ -1,16 +1,20 @@
 //! Histories in which all features meet, judged by the oracle of the four promises (PROTOCOL K).
 //!
-//! - `jobs` writes random jobs, and `users` makes random calls. `coverage` counts which of them have met.
+//! - `jobs` writes random jobs, and `users` makes random calls, each by a `user`. `coverage` counts which of them have met.
+//! - `applications` sets timers and calls hooks. `requests` answers HTTP jobs, and checks their retries.
 //! - `observer` notes what users can know. `ending` lets all work end, and looks at the results.
 //! - `parameters` has rules, values, and its own check of them.
 //! - `policies` limits the folder, and checks each assignment.
 
+mod applications;
 mod coverage;
 mod ending;
 mod jobs;
 mod observer;
 mod parameters;
 mod policies;
+pub mod requests;
+mod user;
 mod users;
 
 use std::panic::catch_unwind;
@@ -34,6 +38,8 @@ const STORM_MS: u64 = 32_000;
 const CLUSTER_EVERY: u64 = 7;
 /// Histories from this seed on have workers of each stay. The lower seeds keep their rare meetings.
 const STAYS_FROM: u64 = 100_000;
+/// Histories from this seed on have timers, hooks, and HTTP jobs with all fields.
+const TIMERS_FROM: u64 = 400_000;
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
     use Trouble::*;
@@ -43,6 +49,10 @@ const OF_CLUSTERS: [Trouble; 6] = {
 /// Whether a history has deadlines, final steps, idle runs and `same_worker`. The seeds in between keep their rare meetings.
 fn is_steered(seed: u64) -> bool {
     (30..58).contains(&seed) || seed >= 2 * STAYS_FROM
+}
+
+fn has_timers(seed: u64) -> bool {
+    seed >= TIMERS_FROM
 }
 
 pub fn live(seed: u64) -> Coverage {
@@ -60,6 +70,8 @@ fn judge(seed: u64, storm: Storm) -> Coverage {
         Promise::OneAnswer => Check::OneAnswer,
         Promise::DoneOnce => Check::DoneOnce,
         Promise::RightDay => Check::RightDay,
+        Promise::AnswerIsTrue => Check::AnswerIsTrue,
+        Promise::NeverDropped => Check::NeverDropped,
     };
     findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
     check.fail(format_args!("{}", evidence(&story, first)))
@@ -92,10 +104,14 @@ fn evidence(story: &Story, finding: &Finding) -> String {
         lines.extend(versions.iter().map(|it| format!("Version of job {id} at {}: {}", it.at, it.spec)));
     }
     lines.extend(story.calls.iter().filter(|it| it.times.contains(&due) && it.job.is_none_or(is_near)).map(|it| format!("{it:?}")));
+    lines.extend(story.timer_calls.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
+    lines.extend(story.digests.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.commands.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.messages.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")));
     lines.extend(story.looks[0].occurrences.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
-    lines.extend(story.looks.iter().map(|look| format!("Failures: {:?}", look.failures.get(&job))));
+    lines.extend(
+        story.looks.iter().map(|look| format!("Failures: {:?}, timers: {:?}", look.failures.get(&job), look.undone_timers.get(&job))),
+    );
     lines.join("\n")
 }
 
@@ -105,8 +121,8 @@ fn the_four_promises_hold_where_all_features_meet() {
     let mut coverage = Coverage::default();
     let mut failed = Vec::new();
     let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
-    let with_policies = (policies::FROM_SEED..).take(if is_whole { 16 } else { 0 });
-    for seed in seeds(SEEDS).chain(with_policies) {
+    let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).filter(|_| is_whole);
+    for seed in seeds(SEEDS).chain(later) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),

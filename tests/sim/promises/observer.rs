@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use chrono_flow_agent::runs::{Exit, Launch};
 use chrono_flow_ledger::{self as ledger, About, Ledger, NotificationUpdate, OccurrenceCommand, encode_entry};
 use chrono_flow_model::schedule::LocalClock;
-use chrono_flow_model::{Event, JobId, Revision, RunId, UnixMs};
-use chrono_flow_test_support::promises::{Ask, Call, Command, End, Message, Ms, Story, Version, ms};
+use chrono_flow_model::{Event, JobId, Revision, UnixMs, Values};
+use chrono_flow_test_support::promises::{Ask, Call, Command, Digest, End, Message, Ms, News, Story, TimerCall, Version, ms};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -23,14 +23,18 @@ use super::parameters;
 
 const SENDS_EVERY_MS: u64 = 2_000;
 
+/// In their order, with their parameters.
+pub type TimerCalls = Arc<Mutex<Vec<(TimerCall, Values)>>>;
+
 #[derive(Default)]
 pub struct Observer {
     pub(super) story: Story,
     /// Users also make workers permanent or temporary.
     pub(super) has_stays: bool,
     pub(super) requests: Vec<Arc<Mutex<Request>>>,
+    pub(super) timer_calls: TimerCalls,
     /// The run of each command in the story.
-    pub(super) runs: Vec<RunId>,
+    pub(super) runs: Vec<Arc<Launch>>,
     /// With their places in the story.
     alive: Vec<(usize, Arc<Launch>, Arc<OnceLock<Exit>>)>,
     revisions: BTreeMap<JobId, Revision>,
@@ -60,7 +64,7 @@ impl Observer {
     }
 
     /// For users, this is a try that has failed at once.
-    pub fn refused(&mut self, now: UnixMs, worker: &str, launch: &Launch) {
+    pub fn refused(&mut self, now: UnixMs, worker: &str, launch: &Arc<Launch>) {
         if !self.verdicts(launch).is_none_or(|all| all.contains(&false)) {
             Check::ValuesObeyRules.fail(format_args!("run {} was refused with {:?}", launch.run, launch.spec.parameters));
         }
@@ -68,6 +72,7 @@ impl Observer {
         let command = self.story.commands.last_mut().unwrap();
         command.ended = now.0;
         command.end = End::Failed;
+        command.is_refused = true;
     }
 
     /// Whether the revision of a run allows its values. None if it has not been seen.
@@ -75,11 +80,11 @@ impl Observer {
         Some(self.parameters.get(&(launch.origin.job, launch.origin.revision))?.iter().map(|it| parameters::allow(it, launch)).collect())
     }
 
-    fn note_try(&mut self, now: UnixMs, worker: &str, launch: &Launch) {
+    fn note_try(&mut self, now: UnixMs, worker: &str, launch: &Arc<Launch>) {
         let variable = |name: &str| launch.spec.parameters.get(&format!("CHRONO_FLOW_{name}")).cloned().flatten();
         let number = |name| variable(name).map(|text| text.parse().unwrap());
         let due = launch.origin.scheduled_at;
-        self.runs.push(launch.run);
+        self.runs.push(launch.clone());
         self.story.commands.push(Command {
             job: launch.origin.job.0,
             due: due.0,
@@ -90,6 +95,8 @@ impl Observer {
             shard: number("SHARD").zip(number("SHARDS")),
             worker: Some(worker.into()),
             result: variable("RESULT"),
+            key: variable("KEY"),
+            is_first_of_timer: launch.origin.trigger.is_timer(),
             started: now.0,
             ..Command::default()
         });
@@ -126,6 +133,11 @@ impl Observer {
         for (_, message) in ledger.messages() {
             let About::Jobs { event, runs, .. } = &message.about else { continue };
             for (_, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
+                if let Some(news) = ledger.detail(message, run).and_then(|detail| news_of(detail.remark.as_ref()?)) {
+                    let target = message.target.to_string();
+                    self.story.digests.push(Digest { at: now.0, target, job: run.job_id.0, due: run.scheduled_at.0, news });
+                    continue;
+                }
                 let is_ping = *message.target == *CHECK && *event == Event::Recovery;
                 self.story.messages.push(Message {
                     at: now.0,
@@ -146,6 +158,15 @@ impl Observer {
     }
 }
 
+fn news_of(remark: &ledger::Remark) -> Option<News> {
+    match remark {
+        ledger::Remark::Timers(..) => Some(News::Undone),
+        ledger::Remark::TimersDone => Some(News::AllDone),
+        ledger::Remark::TimersDismissed(_) => Some(News::Dismissed),
+        _ => None,
+    }
+}
+
 impl Sim {
     pub fn now(&self) -> UnixMs {
         DAY + self.now_ms as i64
@@ -163,6 +184,7 @@ impl Sim {
             let ended = self.witness.history.rows.values().filter(|(index, _)| *index > observer.applied);
             observer.story.ends.extend(ended.map(|(_, run)| ((run.job_id.0, run.scheduled_at.0), now.0)));
             observer.applied = ledger.applied();
+            super::policies::check_timers(&observer.ledger, ledger);
             super::policies::check_assignments(&std::mem::replace(&mut observer.ledger, ledger.clone()), ledger);
             observer.watch_jobs(now, ledger);
             observer.watch_messages(now, ledger);

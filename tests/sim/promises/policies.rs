@@ -1,4 +1,4 @@
-//! Random policies for the folder of the workload, and the check of each assignment against them (PROTOCOL L1, L2).
+//! Random policies for the folder of the workload, and the check of assignments and timers against them (PROTOCOL L1, L2, M6).
 
 use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::settings::POLICY;
@@ -24,18 +24,30 @@ pub fn policy(random: &mut Random) -> Policy {
 
 /// Reads only the settings, and none of the ledger's indexes. A policy may have changed on either side of an assignment.
 pub fn check_assignments(before: &Ledger, after: &Ledger) {
-    let policy = |ledger: &Ledger| ledger.value(POLICY, FOLDER.trim_end_matches('/')).unwrap_or_default();
     let is_of_folder = |run: &OpenRun| run.assigned.as_ref().is_some_and(|it| it.job.head().name.starts_with(FOLDER));
     // A lost ledger has assigned the adopted runs.
     let assigned = Vec::from_iter(after.open_runs().filter(|run| is_of_folder(run) && !after.is_adopted(run.id)));
     for run in assigned.iter().filter(|run| before.open_run(run.id).is_none_or(|old| old.epoch != run.epoch)) {
         let worker = after.worker_of(run).expect("an assigned run has a worker");
         let is_allowed =
-            |ledger: &Ledger| policy(ledger).workers.into_iter().all(|(name, value)| granted(ledger, worker, &name) == Some(value));
-        check!(PolicyHolds, is_allowed(before) || is_allowed(after), "{worker} has got run {} against {:?}", run.id, policy(after));
-        let has_room = |ledger: &Ledger| policy(ledger).runs_max.is_none_or(|max| assigned.len() <= max as usize);
-        check!(PolicyHolds, has_room(before) || has_room(after), "{} runs are assigned against {:?}", assigned.len(), policy(after));
+            |ledger: &Ledger| policy_in(ledger).workers.into_iter().all(|(name, value)| granted(ledger, worker, &name) == Some(value));
+        check!(PolicyHolds, is_allowed(before) || is_allowed(after), "{worker} has got run {} against {:?}", run.id, policy_in(after));
+        let has_room = |ledger: &Ledger| policy_in(ledger).runs_max.is_none_or(|max| assigned.len() <= max as usize);
+        check!(PolicyHolds, has_room(before) || has_room(after), "{} runs are assigned against {:?}", assigned.len(), policy_in(after));
     }
+}
+
+/// A folder may have more timers than a new policy allows, but then it gets no further ones.
+pub fn check_timers(before: &Ledger, after: &Ledger) {
+    let is_of_folder = |job| [before, after].iter().all(|it| it.packed_job(job).is_some_and(|job| job.head().name.starts_with(FOLDER)));
+    let [old, new] = [before, after].map(|ledger| ledger.timers().all().filter(|timer| is_of_folder(timer.job)).count());
+    let has_room = |ledger: &Ledger| policy_in(ledger).timers_max.is_none_or(|max| new <= old.max(max as usize));
+    let is_imported = before.number() != after.number();
+    check!(PolicyHolds, has_room(before) || has_room(after) || is_imported, "{new} timers against {:?}", policy_in(after));
+}
+
+fn policy_in(ledger: &Ledger) -> Policy {
+    ledger.value(POLICY, FOLDER.trim_end_matches('/')).unwrap_or_default()
 }
 
 fn granted(ledger: &Ledger, worker: &WorkerId, label: &str) -> Option<String> {

@@ -1,14 +1,10 @@
 //! Users who make every call that changes something. Each is named by its route, and does what the handler of that route does.
 
-use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex};
-
 use crate::secrets;
-use chrono_flow_driver::EngineHandle;
 use chrono_flow_engine::api::*;
 use chrono_flow_model::worker::{LabelChange, Stay};
 use chrono_flow_model::*;
-use chrono_flow_test_support::promises::{Ask, Call, Ms};
+use chrono_flow_test_support::promises::{Ask, Ms};
 use serde_json::{from_value, json};
 
 use crate::calendars::{any, change_days};
@@ -17,28 +13,14 @@ use crate::sim::Sim;
 use crate::users::{FOLDER, QUICK};
 
 use super::jobs::{self, CALENDAR, CHECK, LOCK, TARGETS};
-use super::observer::Request;
 use super::parameters;
 use super::policies;
+use super::requests;
+use super::user::{EVER, User, me};
 
 const JOBS_MIN: usize = 9;
 /// The name of a lock, a calendar and a target that no job uses.
 const SPARE: &str = "spare";
-const EVER: RangeInclusive<Ms> = Ms::MIN..=Ms::MAX;
-
-/// One call in the making.
-struct User<'a> {
-    sim: &'a mut Sim,
-    controller: NodeId,
-    random: Random,
-    now: UnixMs,
-    job: Option<JobId>,
-    call: Option<Call>,
-}
-
-fn me() -> Requester {
-    Requester::default()
-}
 
 impl Sim {
     /// Takes back the calls that can hold up work for ever.
@@ -55,7 +37,7 @@ impl Sim {
     }
 
     pub fn use_everything(&mut self, controller: NodeId) {
-        self.users.next_ms = self.now_ms + 20 + self.users.random.below(400);
+        self.users.next_ms = self.now_ms + 20 + self.users.random.below(if super::has_timers(self.seed) { 200 } else { 400 });
         let random = Random(self.users.random.next());
         if self.witness.ledger.has_begun() && self.witness.ledger.level() == level::level_max() {
             User { now: self.now(), sim: self, controller, random, job: None, call: None }.act();
@@ -92,6 +74,9 @@ impl User<'_> {
             return None;
         }
         let job = any(&mut self.random, jobs)?.unpack();
+        if super::has_timers(self.sim.seed) && self.random.chance(55) {
+            return self.use_timers(job);
+        }
         match self.random.below(100) {
             0..=14 => self.edit(job),
             15..=21 => self.start(job.id),
@@ -108,53 +93,6 @@ impl User<'_> {
         let value = (!self.sim.witness.ledger.has_secret(&path)).then(|| secrets::value_at(&path));
         let route = if value.is_some() { "PUT /secrets/{path}" } else { "DELETE /secrets/{path}" };
         self.send(route, async move |engine| engine.set_secret(&path, value.as_deref(), me()).await);
-    }
-
-    /// Says what the next call means for the oracle.
-    fn means(&mut self, ask: Ask, times: RangeInclusive<Ms>) {
-        self.call = Some(Call { at: self.now.0, ask, job: self.job.map(|job| job.0), times });
-    }
-
-    fn send<T, F>(&mut self, route: &'static str, call: impl FnOnce(EngineHandle) -> F)
-    where
-        F: Future<Output = Result<T, EngineError>> + Send + 'static,
-    {
-        self.send_for_time(route, |engine| {
-            let answer = call(engine);
-            async { answer.await.map(|_| None) }
-        });
-    }
-
-    /// The answer may name the due time that the call is about.
-    fn send_for_time<F>(&mut self, route: &'static str, call: impl FnOnce(EngineHandle) -> F)
-    where
-        F: Future<Output = Result<Option<UnixMs>, EngineError>> + Send + 'static,
-    {
-        let request = Arc::new(Mutex::new(Request { route, job: self.job, call: self.call.take(), is_accepted: false }));
-        self.sim.observer.as_mut().unwrap().requests.push(request.clone());
-        self.sim.trace(route, self.job.map_or(0, |job| job.0 as u64), self.controller);
-        self.sim.ask(self.controller, |engine, _| {
-            let answer = call(engine);
-            async move {
-                let answer = answer.await;
-                let mut request = request.lock().unwrap();
-                request.is_accepted = answer.is_ok();
-                match answer {
-                    Ok(Some(due)) => request.call.iter_mut().for_each(|call| call.times = due.0..=due.0),
-                    Ok(None) | Err(EngineError::NoLeader(_) | EngineError::Unavailable(_)) => {}
-                    Err(_) => request.call = None,
-                }
-            }
-        });
-    }
-
-    /// Without a key, the ids of new runs would not follow from the seed.
-    fn with_key(&mut self) -> Requester {
-        Requester { key: Some(self.random.next().to_string()), ..me() }
-    }
-
-    fn values(&mut self) -> Values {
-        if super::is_steered(self.sim.seed) { parameters::values(&mut self.random) } else { Values::new() }
     }
 
     fn name(&mut self, is_in_folder: bool) -> String {
@@ -179,6 +117,9 @@ impl User<'_> {
         }
         if self.sim.seed >= policies::FROM_SEED {
             specs.iter_mut().step_by(2).for_each(secrets::name_in);
+        }
+        if super::has_timers(self.sim.seed) {
+            specs.iter_mut().for_each(|spec| requests::add_fields(&mut self.random, spec));
         }
         let root = specs.remove(0);
         let rule = self.folder(None);
@@ -214,7 +155,13 @@ impl User<'_> {
             18 => ("DELETE /jobs/{id}", JobChange::Delete { id, expected: None }),
             _ => ("DELETE /jobs/{id}", JobChange::ForceDelete { id, expected: None }),
         };
-        self.send(route, async move |engine| engine.change(change, me()).await);
+        let is_forced = super::has_timers(self.sim.seed) && route == "PUT /jobs/{id}" && self.random.chance(30);
+        if is_forced || matches!(change, JobChange::ForceDelete { .. }) {
+            self.means(Ask::Force, EVER);
+        }
+        self.send(route, async move |engine| {
+            if is_forced { engine.change_by_force(change, me()) } else { engine.change(change, me()) }.await
+        });
     }
 
     fn start(&mut self, job: JobId) {

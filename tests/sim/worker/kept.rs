@@ -8,7 +8,7 @@ use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::{JobSpec, RunId};
 
 use crate::flows::written;
-use crate::guardian::{Guardian, Notice, habit};
+use crate::guardian::{Guardian, Notice};
 use crate::mending::Mend;
 use crate::random::Random;
 use crate::sim::{RIVAL, Sim};
@@ -80,7 +80,7 @@ impl Retired {
                         KeptEvent::Exited { exit, at: now.wall(), is_last: !self.guardian.processes.contains_key(token) }
                     }
                     Notice::GroupGone { .. } => {
-                        runs.captured(*theirs, captured(habit(&run.launch)[2]));
+                        runs.captured(*theirs, captured(Some(run.launch.clone())));
                         runs.kept_event(now, *theirs, KeptEvent::Wrote(Ok(written(&run.launch))));
                         KeptEvent::Gone { at: now.wall(), usage: None }
                     }

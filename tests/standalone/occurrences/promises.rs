@@ -149,10 +149,6 @@ impl History {
             self.story.commands.push(Command {
                 job: job.parse().unwrap(),
                 due: parse_ms(due),
-                moved_from: None,
-                worker: None,
-                result: None,
-                is_idle: false,
                 date: Some(date.into()),
                 flow: (!flow.is_empty()).then(|| flow.into()),
                 shard: shard.parse().ok().zip(shards.parse().ok()),
@@ -164,6 +160,7 @@ impl History {
                     _ => End::Failed,
                 },
                 was_given_up: run.state == "cancelled",
+                ..Command::default()
             });
         }
         self.story.commands.sort_by_key(|it| it.started);
@@ -206,7 +203,7 @@ impl History {
             of_client.failures.insert(id(job), eventually("the job has metrics", || site.metric(name, "failures")) as u64);
             assert_page(site, job);
         }
-        let of_api = Look { occurrences: listed.iter().map(Shown::of).collect(), failures: of_client.failures.clone() };
+        let of_api = Look { occurrences: listed.iter().map(Shown::of).collect(), failures: of_client.failures.clone(), ..Look::default() };
         self.story.looks.extend([of_api, of_client]);
     }
 }

@@ -8,7 +8,7 @@ use super::truth::{AHEAD_MS, Proof, Truth, list};
 
 /// A job hangs if its occurrences give way for this long.
 const HANGS_MS: Ms = 300_000;
-const GAVE_WAY: [&str; 4] = ["overlap", "queue_full", "replaced", "superseded"];
+pub const GAVE_WAY: [&str; 4] = ["overlap", "queue_full", "replaced", "superseded"];
 const ASKED: [&str; 4] = ["paused", "calendar", "requested", "deleted"];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -21,6 +21,10 @@ pub enum Promise {
     DoneOnce,
     /// A command knows its day, and `needs` waits for the work of that time.
     RightDay,
+    /// The answer to a call about a timer says what has happened, and stays true.
+    AnswerIsTrue,
+    /// An accepted timer or delivery waits in order, and then runs.
+    NeverDropped,
 }
 
 use Promise::*;
@@ -44,6 +48,7 @@ impl Story {
         self.jobs.keys().filter(|job| truth.deleted_at(**job).is_none()).for_each(|job| checks.health(*job));
         self.jobs.keys().for_each(|job| checks.deadline(*job));
         self.looks.iter().for_each(|other| checks.same(other));
+        checks.timers();
         checks.findings.into_iter().collect()
     }
 }
@@ -58,8 +63,12 @@ pub(super) struct Checks<'a> {
 impl<'a> Checks<'a> {
     pub fn demand(&mut self, holds: bool, promise: Promise, (job, due): (i64, Ms), text: &'static str) {
         if !holds && (promise == GreenMeansDone || self.truth.is_on_record(due)) {
-            self.findings.insert(Finding { promise, text, job, due });
+            self.find(promise, (job, due), text);
         }
+    }
+
+    pub fn find(&mut self, promise: Promise, (job, due): (i64, Ms), text: &'static str) {
+        self.findings.insert(Finding { promise, text, job, due });
     }
 
     /// Newest first.
@@ -71,7 +80,7 @@ impl<'a> Checks<'a> {
         self.truth.is_done(job, due, proof) || self.truth.is_asked(&[Ask::RunAlone], job, due) && self.truth.has_succeeded(job, due, proof)
     }
 
-    fn may_announce(&self, job: i64, due: Ms, at: Ms) -> bool {
+    pub fn may_announce(&self, job: i64, due: Ms, at: Ms) -> bool {
         let is_green = |job| self.is_green(job, due, Proof::By(at));
         let is_idle = self.truth.is_idle(job, due, Proof::By(at)) || self.truth.is_left_out(job, due);
         is_green(job) || is_idle || !self.truth.is_needed(job) && self.truth.flow(job).any(is_green)
@@ -169,8 +178,9 @@ impl<'a> Checks<'a> {
     fn is_over(&self, told: &Message, at: Ms) -> bool {
         let truth = self.truth;
         let is_alone = |due| truth.is_asked(&[Ask::RunAlone], told.job, due);
+        let is_of_timer = |due| truth.keys.contains_key(&due) && truth.has_records(due);
         let marked = truth.story.calls.iter().filter(|call| call.ask == Ask::MarkDone).map(|call| *call.times.start());
-        truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due).any(|due| {
+        truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due && !is_of_timer(*due)).any(|due| {
             truth.is_done(told.job, due, Proof::By(at))
                 || !truth.is_needed(told.job) && truth.is_done(truth.root(told.job), due, Proof::By(at))
                 || self.is_ended_by_idle(told, due, at)
@@ -230,7 +240,7 @@ impl<'a> Checks<'a> {
             let mut versions = truth.story.jobs[&truth.root(job)].iter().filter(|it| shown_at.is_none_or(|at| it.at <= *at));
             let is_paused = versions.any(|it| it.at > due - AHEAD_MS && it.spec["is_enabled"] != true);
             let may_be_paused = is_paused || is_in_folder && truth.is_asked(&[Ask::PauseFolder], job, due);
-            if !may_be_paused {
+            if !may_be_paused && shown.key.is_none() {
                 self.demand_told(work, "missed", due - AHEAD_MS..=Ms::MAX, "a fire of the outage was not told");
             }
             return;
@@ -243,7 +253,8 @@ impl<'a> Checks<'a> {
         let any_spec = |is_so: fn(&serde_json::Value) -> bool| truth.flow(job).flat_map(|it| truth.specs(it)).any(is_so);
         let is_true = match &*shown.cause {
             "paused" => any_spec(|spec| spec["is_enabled"] == false) || truth.is_asked(&[Ask::PauseFolder], job, due),
-            "requested" => truth.is_asked(&[Ask::Cancel], job, due),
+            // `timers` knows whether a timer was withdrawn.
+            "requested" => truth.is_asked(&[Ask::Cancel], job, due) || shown.key.is_some() && truth.tries(job, due).is_empty(),
             "calendar" => any_spec(|spec| spec["calendar"].is_string()),
             "deleted" => truth.flow(job).any(|it| truth.deleted_at(it).is_some()),
             "overlap" | "replaced" => any_spec(|spec| spec["overlap"].as_str().is_some_and(|it| it != "allow")),
@@ -252,6 +263,9 @@ impl<'a> Checks<'a> {
             _ => true,
         };
         self.demand(is_true, NotDoneIsTold, work, "it has an excuse that nobody gave");
+        if shown.key.is_some() {
+            return;
+        }
         // A repair that never started replaces nothing, so only its root reports it.
         let is_of_unstarted_repair = shown.is_repaired && job != truth.root(job) && truth.tries(truth.root(job), due).is_empty();
         // A command for the last time of a range is that of a later backfill.
@@ -269,7 +283,7 @@ impl<'a> Checks<'a> {
     /// Checks the occurrences of a job since its newest success.
     fn health(&mut self, job: i64) {
         let truth = self.truth;
-        let shown = self.shown_of(job);
+        let shown = Vec::from_iter(self.shown_of(job).into_iter().filter(|it| it.key.is_none()));
         let may_end_trouble = |it: &Shown| it.result == "done" || it.cause == "not_needed" || it.is_repaired;
         let after_gaps = truth.story.gaps.iter().map(|gap| *gap.end()).max();
         let since_success = Vec::from_iter(shown.iter().take_while(|it| !may_end_trouble(it) && Some(it.due) > after_gaps));
@@ -298,7 +312,7 @@ impl<'a> Checks<'a> {
         }
         for (job, failures) in &other.failures {
             self.demand(
-                self.look.failures.get(job) == Some(failures),
+                self.look.failures.get(job) == Some(failures) && self.look.undone_timers.get(job) == other.undone_timers.get(job),
                 AlarmEndsWithCause,
                 (*job, Ms::MAX),
                 "two looks show different metrics",

@@ -20,7 +20,9 @@ pub struct Story {
     /// Those that were accepted, or got no answer.
     pub calls: Vec<Call>,
     pub commands: Vec<Command>,
+    pub timer_calls: Vec<TimerCall>,
     pub messages: Vec<Message>,
+    pub digests: Vec<Digest>,
     /// When the last run of a job for a due time was seen to end. If that is given, its message must have arrived by then.
     pub ends: BTreeMap<(i64, Ms), Ms>,
     /// Taken after all work has ended and all messages have arrived: by several ways, or before and after a restart.
@@ -29,6 +31,8 @@ pub struct Story {
     pub gaps: Vec<RangeInclusive<Ms>>,
     /// Jobs fire again after this time, if all controllers have lost their disks.
     pub outage_end: Option<Ms>,
+    /// Most clocks were wrong together, so times may have come twice.
+    pub were_clocks_wrong: bool,
     /// The messages about all deadlines before this time have arrived.
     pub deadlines_until: Ms,
 }
@@ -65,6 +69,52 @@ pub enum Ask {
     EditCalendar,
     /// A worker is drained, stopped or forgotten.
     Drain,
+    /// An edit or a deletion with `force`.
+    Force,
+    /// The timers that are not done are given up.
+    Dismiss,
+}
+
+/// A call about one timer or delivery. After one without an answer, its key gets only repetitions of it.
+#[derive(Clone, Debug)]
+pub struct TimerCall {
+    pub job: i64,
+    pub key: String,
+    pub edit: Edit,
+    /// Somebody else has set the timer.
+    pub is_by_stranger: bool,
+    pub sent: Ms,
+    pub answered: Ms,
+    pub answer: Answer,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Edit {
+    Set(Ms),
+    Delete,
+    /// With the due time from the answer.
+    Deliver(Option<Ms>),
+}
+
+impl Edit {
+    pub fn due(self) -> Option<Ms> {
+        match self {
+            Edit::Set(due) => Some(due),
+            Edit::Delete => None,
+            Edit::Deliver(due) => due,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Answer {
+    None,
+    Created,
+    /// Replaced or deleted.
+    Changed,
+    Repeated,
+    TooLate,
+    Refused,
 }
 
 /// A command that has started, with its `CHRONO_FLOW_` variables.
@@ -86,6 +136,11 @@ pub struct Command {
     pub result: Option<String>,
     /// Its run was given up or stopped before its end was known, so its work may be tried again.
     pub was_given_up: bool,
+    /// The worker has refused its parameters.
+    pub is_refused: bool,
+    pub key: Option<String>,
+    /// Its trigger is `timer` or `hook`.
+    pub is_first_of_timer: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -110,11 +165,30 @@ pub struct Message {
     pub is_of_backfill: bool,
 }
 
+/// A message about the timers and deliveries of a job.
+#[derive(Debug)]
+pub struct Digest {
+    pub at: Ms,
+    pub target: String,
+    pub job: i64,
+    /// That of its example.
+    pub due: Ms,
+    pub news: News,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum News {
+    Undone,
+    AllDone,
+    Dismissed,
+}
+
 #[derive(Default, Debug)]
 pub struct Look {
     pub occurrences: Vec<Shown>,
-    /// The metric `chrono_flow_job_failures`, by job.
+    /// The metric `chrono_flow_job_failures`, by job: without timers, and their share.
     pub failures: BTreeMap<i64, u64>,
+    pub undone_timers: BTreeMap<i64, u64>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -124,6 +198,7 @@ pub struct Shown {
     pub moved_from: Option<Ms>,
     pub result: String,
     pub cause: String,
+    pub key: Option<String>,
     pub is_manual: bool,
     pub is_repaired: bool,
     /// It stands for some of the times up to `due`.
@@ -139,6 +214,7 @@ impl Shown {
             moved_from: json["moved_from"].as_str().map(ms),
             result: json["result"].as_str().expect("a result").into(),
             cause: json["cause"].as_str().unwrap_or_default().into(),
+            key: json["key"].as_str().map(String::from),
             is_manual: json["is_manual"] == true,
             is_repaired: json["is_repaired"] == true,
             is_range: json["first_due_at"].is_string(),

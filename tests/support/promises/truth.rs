@@ -16,6 +16,8 @@ pub struct Truth<'a> {
     pub tries: BTreeMap<(i64, Ms), Vec<&'a Command>>,
     /// The parents of each job, with `on`. A job keeps those of its first version.
     pub edges: BTreeMap<i64, Vec<(i64, &'a str)>>,
+    /// The keys of the timers and deliveries of each due time.
+    pub keys: BTreeMap<Ms, BTreeSet<&'a str>>,
 }
 
 /// The successes that count.
@@ -51,7 +53,12 @@ impl<'a> Truth<'a> {
         let edges = story.jobs.iter().map(|(job, all)| (*job, list(&all[0].spec["after"]).iter().filter_map(edge).collect())).collect();
         let mut tries: BTreeMap<_, Vec<_>> = BTreeMap::new();
         story.commands.iter().for_each(|it| tries.entry((it.job, it.due)).or_default().push(it));
-        Truth { story, ids, tries, edges }
+        let mut keys: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        let of_calls = story.timer_calls.iter().filter_map(|it| Some((it.edit.due()?, &*it.key)));
+        for (due, key) in of_calls.chain(story.commands.iter().filter_map(|it| Some((it.due, it.key.as_deref()?)))) {
+            keys.entry(due).or_default().insert(key);
+        }
+        Truth { story, ids, tries, edges, keys }
     }
 
     pub fn specs(&self, job: i64) -> impl Iterator<Item = &'a Value> + use<'a> {
@@ -81,7 +88,12 @@ impl<'a> Truth<'a> {
         calls.any(|call| call.job.is_none_or(|named| self.root(named) == self.root(job)))
     }
 
+    /// Whether the due time alone finds the records of its work. `timers` also checks timers that share their time.
     pub fn is_on_record(&self, due: Ms) -> bool {
+        self.has_records(due) && self.keys.get(&due).is_none_or(|keys| keys.len() == 1)
+    }
+
+    pub fn has_records(&self, due: Ms) -> bool {
         !self.story.gaps.iter().any(|gap| gap.contains(&due))
     }
 
