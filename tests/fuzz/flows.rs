@@ -1,4 +1,4 @@
-//! The seed for entries and snapshots with a flow. It ends with the commands of `calendars`.
+//! The seeds for entries and snapshots with a flow, which ends with the commands of `calendars`, and with timers.
 
 use chrono_flow::ledger::{Change, Closing, Command, Definition, FlowCommand, LOCK, Ledger, Request};
 use chrono_flow::model::{JobId, Outcome, Reason, RunId, RunState, SessionId};
@@ -34,6 +34,16 @@ pub fn life(beginning: &[Command]) -> Vec<Command> {
     commands.push(Command::Flow(FlowCommand::Admit { at: AT, runs: open_runs(&commands, SESSION) }));
     assert_eq!(after(&commands).holders("x").count(), 1);
     commands.extend(crate::calendars::commands(&after(&commands)));
+    commands
+}
+
+/// A job gets timers and a delivery.
+pub fn timers(beginning: &[Command]) -> Vec<Command> {
+    let mut commands = [beginning, &[Command::Raise { level: 7 }]].concat();
+    let ledger = after(&commands);
+    let job = ledger.jobs_after(JobId(0)).last().expect("a job").head().id;
+    commands.extend(chrono_flow_test_support::timer_seed::commands(&ledger, job));
+    assert_eq!(after(&commands).timers().len(), 3);
     commands
 }
 

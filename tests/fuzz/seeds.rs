@@ -272,37 +272,15 @@ fn origin() -> Origin {
 
 fn run() -> Run {
     Run {
-        moved_from: None,
-        backfill_id: None,
-        id: RUN,
-        job_id: JOB,
         job_name: "n".into(),
         job_revision: 1,
-        trigger: Trigger::CatchUp,
-        retry_of: None,
-        scheduled_at: AT,
-        attempt: 1,
-        state: RunState::Lost,
         reason: Some(Reason::WorkerLost),
         worker_id: Some(WorkerId("w".into())),
-        decided_at: None,
-        staged_at: None,
-        waits_for: None,
-        cpu_ms: None,
-        memory_peak_bytes: None,
-        secrets: Vec::new(),
         started_at: Some(AT),
         finished_at: Some(AT),
-        exit_code: None,
         signal: Some(9),
-        error: None,
         output_bytes: 7,
-        output_truncated: false,
-        output_missing: None,
-        skipped_from: None,
-        skipped_count: None,
-        flow: None,
-        parameters: Default::default(),
+        ..Run::blank(RUN, JOB, Trigger::CatchUp, AT, RunState::Lost)
     }
 }
 
@@ -342,6 +320,7 @@ fn entries() -> Seeds {
         ["found", "import", "create", "open", "decide", "resolve", "trigger", "close", "edit", "unstarted", "assign", "cancel", "end"];
     seeds.extend(names.into_iter().zip(life()).map(|(name, command)| (name, entry(1, &[command]))));
     seeds.extend([("told", entry(1, &told())), ("flow", entry(0, &crate::flows::life(&life()[..4])))]);
+    seeds.push(("timers", entry(0, &crate::flows::timers(&life()[..4]))));
     seeds
 }
 
@@ -378,6 +357,7 @@ fn snapshots() -> Seeds {
         ("triggered", of(life()[..7].to_vec())),
         ("edited", of(life()[..9].to_vec())),
         ("over", of(life())),
+        ("timers", of(crate::flows::timers(&life()[..4]))),
         ("flow", of(crate::flows::life(&life()[..4]))),
     ]
 }
