@@ -51,6 +51,7 @@ fn github_starts_one_run_for_each_push_and_its_payload_stays_text() {
     let job = printer(&api, "deploy");
     let made = put(&api, "push", json!({"job": "deploy", "verify": "github", "parameters": {"A": ""}, "key": GITHUB_KEY})).expect(201);
     assert_eq!((&made["url"], &made["key"]), (&json!(format!("http://{}/hooks/push", server.address())), &Value::Null));
+    put(&api, "push", made).expect(200);
     let example = |body| api.call("POST", "/hooks/push", &[("x-hub-signature-256", GITHUB_SIGNATURE)], Some(body));
     assert_eq!(output(&api, example("Hello, World!")), "Hello, World!");
     example("Hello, World! ").expect(401);

@@ -386,7 +386,7 @@ fn settle_target(name: &str, mut fields: Map<String, Value>, there: &Value, _: &
 }
 
 fn settle_hook(name: &str, fields: Map<String, Value>, _: &Value, _: &World) -> Result<Value, Wrong> {
-    settings::check_lock_name(name, HOOK)?;
+    settings::check_hook_name(name, HOOK)?;
     if fields.contains_key("key") {
         return Err(Wrong { path: "key".into(), why: "a document has no `key`. Set it with `chrono-flow hook new-key`".into() });
     }

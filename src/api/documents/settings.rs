@@ -31,6 +31,13 @@ pub fn check_lock_name(name: &str, field: &str) -> Result<(), Misfit> {
     }
 }
 
+pub fn check_hook_name(name: &str, field: &str) -> Result<(), Misfit> {
+    if name.split('/').any(|part| matches!(part, "." | "..")) {
+        return Err(Misfit::value(field, form::shown(&name.into()), "a name without the parts `.` and `..`, which a URL would lose"));
+    }
+    check_lock_name(name, field)
+}
+
 pub fn target(name: &str, mut target: Target) -> Result<Target, Misfit> {
     check_target_name(name, "target")?;
     Target { url: stand_in(&target.url), key: stand_in(&target.key), ..target.clone() }.check()?;

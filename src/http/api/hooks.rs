@@ -12,7 +12,8 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::{Request, too_large};
-use chrono_flow_api::documents::settings::check_lock_name;
+use chrono_flow_api::documents::settings::check_hook_name;
+use chrono_flow_api::views::fields::fields;
 use chrono_flow_model::hooks::{Call, CallResult, HookInfo, HookKey, NewHook, Refused, new_key};
 use chrono_flow_model::limits::BODY_BYTES_MAX;
 
@@ -39,7 +40,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// `PUT /hooks/{name}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
-    let new = json::read(request.object().await?, &context.present())?;
+    let mut body = request.object().await?;
+    // A client may send back a response.
+    body.retain(|name, _| !fields!(HookInfo, name, job_id, url, problem, calls).contains(&name.as_str()));
+    let new = json::read(body, &context.present())?;
     let (status, hook) = save(&context, request.path_value(), new).await?;
     show(&context, &request.headers, status, hook).await
 }
@@ -96,7 +100,7 @@ fn problem(Refused { result, reason }: Refused) -> Problem {
 }
 
 pub async fn save(context: &Context, typed: &str, NewHook { hook, key }: NewHook) -> Result<(StatusCode, HookInfo), Problem> {
-    check_lock_name(typed, "name")?;
+    check_hook_name(typed, "name")?;
     let name = context.engine.hook_to_change(typed).await?;
     let is_new = context.engine.hook(&name).is_none();
     let made = (is_new && key.key.is_none()).then(random_key).transpose()?;

@@ -9,6 +9,7 @@ use super::YES;
 
 pub fn hooks(user: &mut User, api: &Api) {
     api.create_manual("hooked", "true");
+    user.has_changed(1);
     let new = Form::at("/ui/hooks", ".fields .primary").with("name", "push").with("job", "hooked").with("when", "/ref=main");
     user.uses(new.refusing("when", "ref=main", "a JSON pointer"), &says("shown only once"));
     user.uses(Form::at("/ui/hooks?edit=push", ".fields .primary").with("verify", "github"), &says("New hook"));

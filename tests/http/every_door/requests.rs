@@ -46,7 +46,7 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         ("PUT", "/secrets/{path}") => json!({"value": "example.com/hidden"}),
         ("POST", "/ui/secrets") => return (target, Body::Form(format!("path=a/new-{job}&secret_value=example.com/hidden"))),
         ("PUT", "/hooks/{name}") => json!({"job": name}),
-        ("POST", "/ui/hooks") => return (target, Body::Form(format!("name=a/new-{job}&job={name}"))),
+        ("POST", "/ui/hooks") => return (target, Body::Form(format!("name=a/new-{job}&job=a/started"))),
         ("POST", "/ui/locks") => return (target, Body::Form(format!("name=a/new-{job}&max=1&per=cluster"))),
         ("POST", "/ui/calendars") => return (target, Body::Form(format!("name=a/new-{job}"))),
         ("POST", "/ui/targets") => return (target, Body::Form("test=starter".into())),
