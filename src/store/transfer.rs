@@ -40,6 +40,10 @@ impl Dump {
 
     /// Must follow the last row of each table.
     pub(super) async fn flush(&mut self, table: &'static Table) -> Result<()> {
+        // Release 3 refuses to restore a file that names this table.
+        if *table == TIMERS && self.rows.is_empty() {
+            return Ok(());
+        }
         self.bytes = 0;
         let batch = Batch { table, rows: std::mem::take(&mut self.rows) };
         self.batches.send(batch).await.map_err(|_| StoreError::Unavailable("the backup was cancelled".into()))

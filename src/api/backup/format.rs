@@ -5,7 +5,7 @@ use std::io::Read;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::tables::{BATCH_ROWS_MAX, Batch, Cell, RUNS, TABLES, TIMERS};
+use chrono_flow_model::tables::{BATCH_ROWS_MAX, Batch, Cell, RUNS, TABLES};
 
 use super::frames::{BackupError, Chain, Frames, MAGIC};
 
@@ -55,11 +55,8 @@ impl Writer {
         (Writer(chain), [MAGIC, &first].concat())
     }
 
-    /// A file names timers and keys only if there are any, so that release 3 can restore the others.
+    /// A file names the keys of runs only if there are any, so that release 3 can restore the other files.
     pub fn rows(&mut self, Batch { table, mut rows }: Batch) -> Vec<u8> {
-        if *table == TIMERS && rows.is_empty() {
-            return Vec::new();
-        }
         let mut columns = Vec::from_iter(table.columns());
         let key = RUNS.at("key");
         if *table == RUNS && rows.iter().all(|row| row.get(key) == Some(&Cell::Null)) {

@@ -15,7 +15,7 @@ use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::{JobId, Revision, Run, RunState, Unexplained, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{PastRevision, RunFilter, RunRecord};
+use chrono_flow_store::{PastRevision, RunCursor, RunFilter, RunRecord};
 
 /// How long after its instant a run is counted.
 const LAG_MS: i64 = 3_000;
@@ -227,7 +227,16 @@ async fn rows(inner: &EngineState, job: JobId, from: UnixMs, to: UnixMs) -> anyh
     // Reads the ledger first. A run that is recorded in between is then in the database.
     let mut rows = live_runs::runs(&inner.shared.current(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
     for filter in [exact, skipped] {
-        rows.extend(inner.volatile.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
+        let mut after = None;
+        loop {
+            let page = inner.volatile.database.note(inner.store.runs(&filter, after, RUNS_MAX).await)?;
+            // The runs of timers can fill a page, and the fires behind them would seem to be missing.
+            after = page.get(RUNS_MAX as usize - 1).filter(|_| page.iter().any(|run| run.key.is_some())).map(RunCursor::of);
+            rows.extend(page.into_iter().filter(|run| run.key.is_none()));
+            if after.is_none() {
+                break;
+            }
+        }
     }
     Ok(rows)
 }
