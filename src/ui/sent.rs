@@ -73,7 +73,7 @@ pub fn refused(sent: &Sent, why: &str, needs_sign_in: bool) -> Markup {
                         }
                     }
                 }
-                @if fields().any(|(name, _)| name == WRITE_ONLY) {
+                @if fields().any(|(name, value)| name == WRITE_ONLY && !value.is_empty()) {
                     div.field { label { "The value, once more" textarea.mono name=(WRITE_ONLY) required spellcheck="false" autocomplete="off" {} } }
                 }
                 input type="hidden" name=(BACK) value=(sent.back);
