@@ -188,14 +188,14 @@ caught! {
     l2_parts_are_free PartsAreFree by PolicyHolds within (300_014 to 300_060) in promises;
     l3_no_turns NoTurns by NobodyStarves within 1 in flood;
     l4_secrets_follow_rename SecretsFollowRename by OnlyOwnSecrets within 6 in secrets;
-    m1_timer_starts_early TimerStartsEarly by NoEarlyStart within (400_000 to 400_100) in promises;
-    m1_snapshot_without_timers SnapshotWithoutTimers by SameLedger within (400_000 to 400_100) in promises;
-    m2_deletes_staged_timer DeletesStagedTimer by AnswerIsTrue | ProofIsTrue within (400_000 to 400_100) in promises;
-    m3_forgets_ended_timers ForgetsEndedTimers by DoneOnce within (400_000 to 400_100) in promises;
-    m3_repeats_timer_change RepeatsTimerChange by AnswerIsTrue | NeverDropped within (400_000 to 400_100) in promises;
-    m4_pause_drops_timer PauseDropsTimer by NeverDropped within (400_000 to 400_100) in promises;
-    m5_timer_owner_not_checked TimerOwnerNotChecked by AnswerIsTrue within (400_000 to 400_100) in promises;
-    m6_timers_not_counted TimersNotCounted by PolicyHolds within (400_000 to 400_100) in promises;
-    m7_deletes_job_with_timers DeletesJobWithTimers by NeverDropped within (400_000 to 400_100) in promises;
+    m1_timer_starts_early TimerStartsEarly by NoEarlyStart within 1 in races;
+    m1_snapshot_without_timers SnapshotWithoutTimers by SameLedger within (400_000 to 400_007) in promises;
+    m2_deletes_staged_timer DeletesStagedTimer by AnswerIsTrue within 1 in races;
+    m3_forgets_ended_timers ForgetsEndedTimers by DoneOnce within 1 in races;
+    m3_repeats_timer_change RepeatsTimerChange by AnswerIsTrue within 1 in races;
+    m4_pause_drops_timer PauseDropsTimer by NeverDropped within 1 in races;
+    m5_timer_owner_not_checked TimerOwnerNotChecked by AnswerIsTrue within 1 in races;
+    m6_timers_not_counted TimersNotCounted by PolicyHolds within 1 in races;
+    m7_deletes_job_with_timers DeletesJobWithTimers by NeverDropped within 1 in races;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

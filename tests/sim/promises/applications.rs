@@ -53,7 +53,7 @@ impl User<'_> {
         self.sim.observer.as_ref().unwrap().timer_calls.clone()
     }
 
-    fn call_of(&self, job: JobId, key: String, edit: Edit) -> TimerCall {
+    pub fn call_of(&self, job: JobId, key: String, edit: Edit) -> TimerCall {
         TimerCall { job: job.0, key, edit, is_by_stranger: false, sent: self.now.0, answered: Ms::MAX, answer: Answer::None }
     }
 
@@ -107,7 +107,7 @@ impl User<'_> {
         Some(())
     }
 
-    fn send_edits(&mut self, job: JobId, batch: Vec<(TimerCall, Values)>) {
+    pub fn send_edits(&mut self, job: JobId, batch: Vec<(TimerCall, Values)>) {
         let route = match &batch[..] {
             [(TimerCall { edit: Edit::Delete, .. }, _)] => "DELETE /jobs/{id}/timers/{key}",
             [_] => "PUT /jobs/{id}/timers/{key}",

@@ -1,8 +1,8 @@
 //! Histories in which all features meet, judged by the oracle of the four promises (PROTOCOL K).
 //!
 //! - `jobs` writes random jobs, and `users` makes random calls, each by a `user`. `coverage` counts which of them have met.
-//! - `applications` sets timers and calls hooks. `requests` answers HTTP jobs, and checks their retries.
-//! - `observer` notes what users can know. `ending` lets all work end, and looks at the results.
+//! - `applications` sets timers and calls hooks, and `races` does so by a plan. `requests` answers HTTP jobs, and checks their retries.
+//! - `observer` notes what users can know. `ending` lets all work end, and looks at the results. `verdict` reports findings.
 //! - `parameters` has rules, values, and its own check of them.
 //! - `policies` limits the folder, and checks each assignment.
 
@@ -13,13 +13,15 @@ mod jobs;
 mod observer;
 mod parameters;
 mod policies;
+pub mod races;
 pub mod requests;
 mod user;
 mod users;
+mod verdict;
 
 use std::panic::catch_unwind;
 
-use chrono_flow_test_support::promises::{Finding, Promise, Story};
+use chrono_flow_test_support::promises::Story;
 
 use crate::calendars;
 use crate::faults::{Trouble, kinds};
@@ -61,20 +63,8 @@ pub fn live(seed: u64) -> Coverage {
 
 fn judge(seed: u64, storm: Storm) -> Coverage {
     let (story, coverage) = history(seed, storm);
-    let findings = story.findings();
-    let Some(first) = findings.first() else { return coverage };
-    let check = match first.promise {
-        Promise::GreenMeansDone => Check::GreenMeansDone,
-        Promise::NotDoneIsTold => Check::NotDoneIsTold,
-        Promise::AlarmEndsWithCause => Check::AlarmEndsWithCause,
-        Promise::OneAnswer => Check::OneAnswer,
-        Promise::DoneOnce => Check::DoneOnce,
-        Promise::RightDay => Check::RightDay,
-        Promise::AnswerIsTrue => Check::AnswerIsTrue,
-        Promise::NeverDropped => Check::NeverDropped,
-    };
-    findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
-    check.fail(format_args!("{}", evidence(&story, first)))
+    verdict::check_promises(seed, &story);
+    coverage
 }
 
 fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
@@ -92,27 +82,6 @@ fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
         sim.run_until(sim.now_ms + STORM_MS).await;
         sim.end_story().await
     })
-}
-
-/// All that users know about the flow and the due time of a finding.
-fn evidence(story: &Story, finding: &Finding) -> String {
-    let Finding { job, due, .. } = *finding;
-    let mut lines = vec![format!("{finding:?}")];
-    let roots = story.roots();
-    let is_near = |other: i64| roots[&other] == roots[&job] || finding.promise == Promise::RightDay;
-    for (id, versions) in story.jobs.iter().filter(|(id, _)| is_near(**id)) {
-        lines.extend(versions.iter().map(|it| format!("Version of job {id} at {}: {}", it.at, it.spec)));
-    }
-    lines.extend(story.calls.iter().filter(|it| it.times.contains(&due) && it.job.is_none_or(is_near)).map(|it| format!("{it:?}")));
-    lines.extend(story.timer_calls.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
-    lines.extend(story.digests.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
-    lines.extend(story.commands.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));
-    lines.extend(story.messages.iter().filter(|it| it.due == due && is_near(it.job) || it.job == job).map(|it| format!("{it:?}")));
-    lines.extend(story.looks[0].occurrences.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
-    lines.extend(
-        story.looks.iter().map(|look| format!("Failures: {:?}, timers: {:?}", look.failures.get(&job), look.undone_timers.get(&job))),
-    );
-    lines.join("\n")
 }
 
 #[test]
