@@ -4,6 +4,7 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::runs::ending;
+use chrono_flow_model::runs::ending::is_of_request;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState, Trigger, WaitKind};
 
@@ -43,7 +44,9 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     earlier.dedup_by_key(|run| run.attempt);
     for run in earlier {
         let reason = run.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
-        explanation.evidence.push(format!("Attempt {} {}{reason}: {}.", run.attempt, run.state.name(), run.id));
+        // It has the status and the `Retry-After` that explain the pause.
+        let response = run.error.as_deref().filter(|error| is_of_request(Some(error))).map_or(String::new(), |error| format!(" {error}."));
+        explanation.evidence.push(format!("Attempt {} {}{reason}: {}.{response}", run.attempt, run.state.name(), run.id));
     }
     if let Some(count) = run.skipped_count.filter(|count| *count > 1) {
         let from = run.skipped_from.unwrap_or(run.scheduled_at);
