@@ -49,7 +49,9 @@ fn flag(path: &str, schema: &Value) -> String {
         "ignore_warnings" => "edges_exclude",
         "http.url" => "https://b.example",
         "http.method" => "PUT",
-        "http.follow_redirects" => "false",
+        "http.follow_redirects" | "http.obey_retry_after" | "http.expand" | "http.reuse_connection" => "false",
+        "http.final_status" => "404",
+        "http.sign" => return "--http-sign-secret=two".into(),
         "is_enabled" => "true",
         _ if form::takes(schema, "integer") => "20",
         _ if schema["additionalProperties"].is_object() => "NEW=1",
@@ -73,7 +75,8 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
     }
     let request = json!({
         "url": "https://a.example", "method": "POST", "headers": {"A": "1", "a.b": "2"}, "body": {"secret": "b"}, "expect_status": [201],
-        "follow_redirects": true,
+        "follow_redirects": true, "final_status": [410], "obey_retry_after": true, "sign": {"secret": "k"}, "expand": true,
+        "reuse_connection": true,
     });
     let leaves = form::properties(JobSpec::schema()).flat_map(|(name, schema)| match schema["properties"].is_object() {
         true => form::properties(schema).map(|(inner, schema)| (format!("{name}.{inner}"), schema)).collect(),
@@ -93,7 +96,11 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
         let mut assert_only = |pointer: &str, flags: &[&str]| {
             let after = shell.json(&[&["job", "edit", name], flags].concat());
             assert_ne!(after.pointer(pointer), before.pointer(pointer), "{flags:?}");
-            *before.pointer_mut(pointer).unwrap() = after.pointer(pointer).cloned().unwrap_or_default();
+            let (parent, field) = pointer.rsplit_once('/').unwrap();
+            let parent = before.pointer_mut(parent).unwrap().as_object_mut().unwrap();
+            // The newer fields are left out at their defaults.
+            parent.shift_remove(field).unwrap();
+            parent.extend(after.pointer(pointer).map(|value| (field.to_owned(), value.clone())));
             form::properties(JobSpec::schema()).for_each(|(field, _)| assert_eq!(after[field], before[field], "{flags:?}"));
         };
         let is_own = |(path, _): &mut (String, &Value)| action["http"].is_object() || !path.starts_with("http.");
@@ -101,6 +108,7 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
             assert_only(&pointer(&path), &[&flag(&path, schema)]);
         }
         if action["http"].is_object() {
+            assert_only("/http/sign", &["--unset", "http.sign"]);
             assert_only("/http/body", &["--unset", "http.body"]);
             assert_only("/http/headers", &["--unset", "http.headers.a.b"]);
             assert_only("/http/headers", &["--http-header", "a=2"]);

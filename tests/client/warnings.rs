@@ -17,6 +17,7 @@ const OTHERS: &str = "
 fn cases() -> Value {
     let failure = |job: &str| json!({"job": job, "on": "failure"});
     let request = |headers: Value| json!({"url": "http://a.example", "headers": headers});
+    let expanded = |path: &str| json!({"url": format!("http://a/{path}"), "expand": true});
     json!([
         ["ignored_shebang", {"command": "#!/bin/bash -e\nfalse"}, {"shell": "/bin/bash -e"}],
         ["pipe_hides_failure", {"command": "pg_dump a | gzip"}, {"shell": "/bin/bash -o pipefail"}],
@@ -25,6 +26,9 @@ fn cases() -> Value {
         ["parameter_in_path", {"command": "purge /customers/$C", "parameters": {"C": null}}, {"parameters": {"C": "test"}}],
         ["secret_as_text", {"http": request(json!({"A": "{secret: a}"}))}, {"http": request(json!({"A": {"secret": "a"}}))}],
         ["proxy_unused", {"http": request(json!({})), "env": {"HTTPS_PROXY": "a:1"}}, {"env": {"http_proxy": "a:1"}}],
+        ["not_expanded", {"http": {"url": "http://a/${CHRONO_FLOW_DATE}"}}, {"http": expanded("${CHRONO_FLOW_DATE}")}],
+        ["unknown_name", {"http": expanded("${ID}"), "env": {"ID": "1"}}, {"parameters": {"ID": "1"}}],
+        ["parameter_unused", {"http": expanded("$ID"), "parameters": {"ID": "1"}}, {"http": expanded("${ID}")}],
         ["foreign_schedule", {"command": "x", "schedule": "0 12 * * ? *"}, {"schedule": "0 12 * * *"}],
         ["business_day_missed", {"command": "x", "schedule": "0 18 L * *", "business_days": [-1]}, {"schedule": "0 18 * 3,6,9,12 *"}],
         ["business_day_missed", {"command": "x", "schedule": "0 9 1-5,31 * *", "business_days": [1, -1]}, {"schedule": "0 9 * * 1-5"}],

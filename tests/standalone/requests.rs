@@ -10,7 +10,8 @@ use tokio_rustls::rustls::{ServerConfig, ServerConnection, Stream};
 use crate::api::{Api, Row};
 use crate::server::Place;
 
-const BIG_BYTES: u64 = 10 << 30;
+/// More than the buffers of a connection hold.
+const LONG_BYTES: usize = 12 << 20;
 
 /// Reads a request with its body, by `Content-Length`.
 pub fn read_request(stream: &mut impl Read) -> String {
@@ -36,8 +37,12 @@ fn answer(mut stream: TcpStream) {
         "/moved" => reply("302 Found", ""),
         "/astray?key=HIDDEN" => "HTTP/1.1 302 Found\r\ncontent-length: 0\r\nlocation: //[/?key=HIDDEN\r\n\r\n".to_owned(),
         "/quiet?key=HIDDEN" => reply("200 OK", ""),
-        "/big" => {
-            let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {BIG_BYTES}\r\n\r\n");
+        "/long" => reply("200 OK", &format!("first{}last", "x".repeat(LONG_BYTES))),
+        "/cut" => reply("200 OK", &"x".repeat(200_000))[..150_000].to_owned(),
+        "/odd" => format!("HTTP/1.1 200 OK\r\nX Powered By: a\r\n{}content-length: 0\r\n\r\n", "set-cookie: a=b\r\n".repeat(120)),
+        "/latin" => return drop(stream.write_all(b"HTTP/1.1 302 Found\r\ncontent-length: 0\r\nlocation: /good\xe4\r\n\r\n")),
+        "/endless" => {
+            let _ = write!(stream, "HTTP/1.1 200 OK\r\n\r\n");
             while stream.write_all(&[b'x'; 65_536]).is_ok() {}
             return;
         }
@@ -143,7 +148,7 @@ fn url_headers_and_body_can_be_secrets_and_stay_hidden_if_the_server_repeats_the
     let (run, output) = ask(&api, http.clone(), json!({"name": "all"}));
     assert_eq!(run.state, "succeeded", "{output}");
     for part in
-        [&format!("POST {url}/***?***: 200 OK"), "POST ***?a=*** HTTP/1.1", "authorization: ***\r", "application/json", "length: 15"]
+        [&format!("POST {url}/***?***: 200 OK"), "POST ***?a=*** HTTP/1.1", "Authorization: ***\r", "application/json", "Length: 15"]
     {
         assert!(output.contains(part), "{part}\n{output}");
     }
@@ -153,9 +158,9 @@ fn url_headers_and_body_can_be_secrets_and_stay_hidden_if_the_server_repeats_the
     let plain = format!("{}/good?day=2026-01-31&api_key=HIDDEN", url.replace("://", "://alice:HIDDEN%40@"));
     let (_, echoed) = ask(&api, json!({"url": plain, "headers": {"X-Api-Key": "HIDDEN-2"}}), json!({"name": "plain"}));
     assert!(
-        echoed.contains("x-api-key: ***\r")
+        echoed.contains("X-Api-Key: ***\r")
             && echoed.contains("GET /good?day=2026-01-31&api_key=*** ")
-            && echoed.contains("authorization: Basic ***\r"),
+            && echoed.contains("Authorization: Basic ***\r"),
         "{echoed}"
     );
 
@@ -172,12 +177,39 @@ fn url_headers_and_body_can_be_secrets_and_stay_hidden_if_the_server_repeats_the
 }
 
 #[test]
-fn an_endless_response_is_read_only_up_to_the_limit() {
+fn a_response_is_read_to_its_end_however_little_of_it_is_kept() {
     let (place, url) = (Place::new(), serve());
     let server = place.start();
-    let (run, output) = ask(&server.api(), json!({"url": format!("{url}/big")}), json!({"max_output_bytes": 100_000}));
-    assert_eq!(run.state, "succeeded", "{:?}", run.exit_code);
-    assert!(output.len() < 101_000 && output.matches('x').count() > 90_000, "{}", output.len());
+    let get = |path: &str, more: Value| ask(&server.api(), json!({"url": format!("{url}/{path}")}), more);
+    let (run, output) = get("long", json!({"max_output_bytes": 100_000}));
+    assert_eq!(run.state, "succeeded");
+    assert!(output.len() < 101_000 && output.contains("firstx") && output.contains("xlast"), "{}", output.len());
+    let (run, output) = get("cut", json!({"max_output_bytes": 100_000}));
+    assert!(run.exit_code == Some(2) && output.contains("the response with status 200 is cut off"), "{run:?}");
+    assert_eq!(get("endless", json!({"max_output_bytes": 100_000, "timeout_s": 1})).0.state, "timed_out");
+}
+
+#[test]
+fn headers_keep_their_spelling_and_odd_responses_count() {
+    let (place, url) = (Place::new(), serve());
+    let server = place.start();
+    let headers = json!({"X-ACME-team": "a", "x-small": "b", "content-length": "0"});
+    let (_, echoed) = ask(&server.api(), json!({"url": format!("{url}/latin"), "headers": headers, "follow_redirects": true}), json!({}));
+    for part in ["GET /good%E4 HTTP", "\nX-ACME-team: a", "\nx-small: b", "\nHost: ", "\nIdempotency-Key: ", "\ntraceparent: "] {
+        assert!(echoed.contains(part), "{part}\n{echoed}");
+    }
+    let (run, output) = ask(&server.api(), json!({"url": format!("{url}/odd")}), json!({}));
+    assert_eq!(run.state, "succeeded", "{output}");
+}
+
+#[test]
+fn a_host_name_needs_no_second_thread() {
+    let (place, url) = (Place::new(), serve().replace("127.0.0.1", "localhost"));
+    let server = place.start();
+    // The limit needs a control group. Without one, the size of the stack keeps a thread from starting.
+    let limited = json!({"processes_max": 1, "env": {"RUST_MIN_STACK": (1_u64 << 60).to_string()}});
+    let (run, output) = ask(&server.api(), json!({"url": format!("{url}/good")}), limited);
+    assert_eq!(run.state, "succeeded", "{output}");
 }
 
 #[test]

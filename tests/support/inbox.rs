@@ -1,4 +1,4 @@
-//! A server for notifications. It can also behave wrongly.
+//! A server for notifications and the requests of jobs. It can also behave wrongly.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -19,6 +19,8 @@ pub enum Manner {
     Hangs,
     /// The response never ends.
     Endless,
+    /// One manner for each request. The last one stays.
+    InTurn(&'static [Manner]),
 }
 
 /// A received request.
@@ -103,6 +105,7 @@ fn serve(stream: TcpStream, state: &Mutex<(Manner, Vec<Letter>)>) -> Option<()> 
         let mut state = state.lock().unwrap();
         let manner = match state.0 {
             Manner::Refuses(_, part) if !text.contains(part) => Manner::Answers(200),
+            Manner::InTurn(all) => all[state.1.len().min(all.len() - 1)],
             manner => manner,
         };
         let is_taken = matches!(manner, Manner::Answers(200..=299) | Manner::Says(200..=299, ..));
@@ -120,6 +123,7 @@ fn serve(stream: TcpStream, state: &Mutex<(Manner, Vec<Letter>)>) -> Option<()> 
         Manner::Says(status, head, body) => {
             stream.write_all(format!("HTTP/1.1 {status} So\r\n{head}content-length: {}\r\n\r\n{body}", body.len()).as_bytes()).ok()
         }
+        Manner::InTurn(_) => panic!("turns can't be nested"),
         Manner::Hangs => {
             stream.set_read_timeout(Some(Duration::from_secs(600))).ok()?;
             reader.read_exact(&mut [0]).ok()

@@ -43,6 +43,9 @@ fn attempt(random: &mut Random, name: &str, schema: &Value) -> Value {
         ("time_zone", _) => random.pick(&["UTC", "Europe/Berlin", "Europe/Berlin", "Asia/Kathmandu"]).into(),
         // Few random texts are names of headers.
         ("headers", _) if random.chance(50) => json!({"X-A": value(random, "", &schema["additionalProperties"])}),
+        // Most random ones contradict the body or the expected statuses, so few requests would be left.
+        ("method", _) if random.chance(70) => random.pick(&["POST", "PUT", "PATCH", "DELETE"]).into(),
+        ("final_status", _) => (0..random.below(3)).map(|_| random.pick(&[404, 410])).collect(),
         ("to", _) => (0..random.below(4)).map(|_| random.pick(&["ops", "pager"])).collect(),
         (_, Some("date-time")) => random.pick(TIMES).into(),
         _ if !choices.is_empty() => random.pick(&choices).0.into(),
