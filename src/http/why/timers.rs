@@ -34,7 +34,8 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
         explanation.advice.push(format!("To see its timers: `chrono-flow timer list {job}`."));
     }
     if *undone > 0 {
-        explanation.answer += &format!(" Timers and deliveries of this job whose work is not done: {undone}.");
+        let noun = if *undone == 1 { "timer or delivery is" } else { "timers or deliveries are" };
+        explanation.answer += &format!(" In all, {undone} {noun} not done.");
         explanation.advice.push(format!("To repeat them all: `chrono-flow timer repeat {job}`."));
     }
 }

@@ -25,7 +25,7 @@ pub fn timers(user: &mut User, api: &Api) {
         };
         api.call("PUT", &format!("/jobs/{}/timers/{key}", job["id"]), &[], Some(r#"{"at": "now"}"#)).expect(201);
         counts(true);
-        user.uses(Form::at(&page, button).confirmed_by(YES), &has("#set"));
+        user.uses(Form::at(&page, button).confirmed_by(YES), &has(".occurrences"));
         counts(false);
     }
 }

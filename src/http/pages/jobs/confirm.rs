@@ -35,7 +35,7 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
             ("Run", "Each job starts once, now, with the defaults of its parameters. A job does not start if a parameter has no default.")
         }
         ("run", _) => ("Run", "Each job starts once, now."),
-        ("pause", _) => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
+        ("pause", _) => ("Pause", "Their schedules start no runs until you resume them. Running commands continue. Timers wait."),
         ("resume", _) => ("Resume", "Their schedules start runs again."),
         ("delete", 1) => ("Delete", "It starts no more runs. Running commands continue, and the history stays."),
         ("delete", _) => ("Delete", "They start no more runs. Running commands continue, and the history stays."),

@@ -69,7 +69,7 @@ impl JobPage<'_> {
     }
 
     fn timing(&self, clock: &Clock) -> Markup {
-        let otherwise = if self.timers.is_some() { "Only by timers, hooks or hand" } else { "Only when somebody starts it" };
+        let otherwise = if self.timers.is_some() { "By timers, by hooks, or by hand" } else { "Only when somebody starts it" };
         prose(schedule(&self.job.spec, self.in_words.as_deref(), clock).as_deref().unwrap_or(otherwise))
     }
 }
@@ -145,7 +145,8 @@ fn timer_notices(page: &JobPage, clock: &Clock) -> Markup {
                     (icon("failed"))
                     p {
                         (number(page.undone_timers as i64)) (plural(page.undone_timers, " timer or delivery is", " timers or deliveries are")) " not done. "
-                        a href={ "/ui/runs?show=bad&job=" (id) } { "Show the runs" }
+                        // The failed runs of a flow can belong to other jobs.
+                        a href={ "/ui/runs?show=bad" @if !page.is_root() { "&job=" (id) } } { "Show the runs" }
                     }
                 }
                 (button("repeat_timers", "job", id, "", &html! { "Repeat all…" }))

@@ -38,7 +38,7 @@ pub async fn repeat(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
         Some(first) => format!("Refused: {}, the first of them `{}`: {}", total.refused.len(), first.key, first.cause),
         None if total.next.is_some() => format!("More are left. `chrono-flow timer repeat {job}` has no time limit."),
         None if total.repeated == 0 => "They are being repeated already, or the history no longer has them.".to_owned(),
-        None => return Ok(reply::redirect(&form.back)),
+        None => return Ok(reply::redirect(&format!("/ui/jobs/{job}"))),
     };
     Err(Problem::unprocessable("invalid_value", format!("Repeated: {}. {left}", total.repeated)))
 }
@@ -48,7 +48,7 @@ pub async fn dismiss(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
         return ask(visit, job, form, "Dismiss", "Their alarm ends, and their work stays undone.");
     }
     visit.context.engine.dismiss_timers(job, visit.context.caller.requester(None)).await?;
-    Ok(reply::redirect(&form.back))
+    Ok(reply::redirect(&format!("/ui/jobs/{job}")))
 }
 
 fn ask(visit: &Visit, job: JobId, form: &Form, verb: &str, text: &str) -> Answer {

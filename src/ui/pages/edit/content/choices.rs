@@ -36,7 +36,7 @@ pub const WHEN: Choice = Choice {
             label: "On a schedule",
             noun: "the schedule",
             paths: &["schedule"],
-            needs: Some(("schedule", "type a schedule, or choose “Only by hand”")),
+            needs: Some(("schedule", "type a schedule, or choose “Only on request”")),
         },
         Alternative {
             value: "at",
@@ -52,7 +52,7 @@ pub const WHEN: Choice = Choice {
             paths: &["after"],
             needs: Some(("after", "name at least one job")),
         },
-        Alternative { value: "manual", label: "Only by hand", noun: "", paths: &[], needs: None },
+        Alternative { value: "manual", label: "Only on request", noun: "", paths: &[], needs: None },
     ],
 };
 
