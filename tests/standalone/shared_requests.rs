@@ -40,6 +40,13 @@ impl Call {
         self.connection.shutdown(std::net::Shutdown::Write).unwrap();
     }
 
+    /// Responds until the worker hangs up.
+    fn flood(&self) -> std::thread::JoinHandle<()> {
+        self.send(HEAD);
+        let mut connection = self.connection.try_clone().unwrap();
+        std::thread::spawn(move || while connection.write_all(&[b'x'; 8192]).is_ok() {})
+    }
+
     fn wait_hang_up(&self) {
         self.connection.set_nonblocking(true).unwrap();
         eventually("the worker hangs up", || (&self.connection).read(&mut [0]).ok());
@@ -47,7 +54,6 @@ impl Call {
 
     fn cancel(&self, api: &Api) {
         api.call("POST", &format!("/runs/{}/cancel", self.run), &[], None).expect(202);
-        self.expect(api, "cancelled");
     }
 
     #[track_caller]
@@ -78,17 +84,18 @@ fn requests_that_hang_or_never_end_leave_the_only_slot_to_others() {
     let place = Place::new();
     let server = place.start_with(&["--slots", "1"], &[]);
     let api = server.api();
-    let [hangs, cancelled, endless] = ["hangs", "cancelled", "endless"].map(|name| Call::start(&api, json!({"name": name})));
-    endless.send(HEAD);
-    let mut connection = endless.connection.try_clone().unwrap();
-    let flood = std::thread::spawn(move || while connection.write_all(&[b'x'; 8192]).is_ok() {});
+    let [hangs, cancelled] = ["hangs", "cancelled"].map(|name| Call::start(&api, json!({"name": name})));
+    // So many that the worker always has output to read.
+    let endless = Vec::from_iter((0..16).map(|n| Call::start(&api, json!({"name": format!("endless {n}")}))));
+    let floods = Vec::from_iter(endless.iter().map(Call::flood));
     let quick = Call::start(&api, json!({"name": "quick"}));
     quick.finish(HEAD);
     quick.expect(&api, "succeeded");
-    endless.cancel(&api);
-    flood.join().unwrap();
+    endless.iter().for_each(|call| call.cancel(&api));
+    floods.into_iter().for_each(|flood| flood.join().unwrap());
     let late = Call::start(&api, json!({"name": "late", "timeout_s": 2, "kill_grace_s": 0}));
     cancelled.cancel(&api);
+    cancelled.expect(&api, "cancelled");
     late.expect(&api, "timed_out");
     [cancelled, late].iter().for_each(Call::wait_hang_up);
     hangs.finish(HEAD);
@@ -139,6 +146,7 @@ fn requests_outlive_a_restart_with_their_output_masks_and_time_outs() {
     meanwhile.expect(&api, "succeeded");
     late.expect(&api, "timed_out");
     cancelled.cancel(&api);
+    cancelled.expect(&api, "cancelled");
     streams.finish(" after");
     streams.expect(&api, "succeeded");
     let output = api.output(&streams.run);

@@ -165,7 +165,10 @@ impl Driver {
                 Some(None) | None => break,
             }
         }
-        self.read_pipes()?;
+        if self.read_pipes()? {
+            // During a flood of output, this task never waits. The guardian's connection needs the same thread.
+            tokio::task::yield_now().await;
+        }
         for _ in 0..EVENTS_A_TURN_MAX {
             match self.parts.notices.try_recv() {
                 Ok(notice) => is_going_on &= self.notice(Some(notice))?,
@@ -254,11 +257,12 @@ impl Driver {
         }
     }
 
-    fn read_pipes(&mut self) -> Result<()> {
+    /// Returns whether more may be readable.
+    fn read_pipes(&mut self) -> Result<bool> {
         let Driver { capture, live, parts, .. } = self;
         let now_us = clock::boottime_us();
         let mut closed = Vec::new();
-        capture
+        let has_more = capture
             .read_ready(|event| match event {
                 Event::Data(token, stream, bytes) => {
                     if let Some(run) = live.get_mut(&token) {
@@ -271,7 +275,7 @@ impl Driver {
         for token in closed {
             self.update_output(token, |live| live.has_pipes = false);
         }
-        Ok(())
+        Ok(has_more)
     }
 
     /// Changes a live run, and finishes its output if that waits for nothing more.

@@ -94,8 +94,8 @@ impl Capture {
         self.epoll.readable().await.map(|mut guard| guard.retain_ready())
     }
 
-    /// Reads the readable pipes, up to `READS_MAX` reads.
-    pub fn read_ready(&mut self, mut handle: impl FnMut(Event<'_>)) -> io::Result<()> {
+    /// Reads the readable pipes, up to `READS_MAX` reads. Returns whether more may be readable.
+    pub fn read_ready(&mut self, mut handle: impl FnMut(Event<'_>)) -> io::Result<bool> {
         let mut reads = 0;
         while reads < READS_MAX {
             self.ready.clear();
@@ -108,7 +108,7 @@ impl Capture {
                 if let Some(guard) = &mut readable {
                     guard.clear_ready();
                 }
-                return Ok(());
+                return Ok(false);
             }
             reads += self.ready.len();
             for event in &self.ready {
@@ -117,7 +117,7 @@ impl Capture {
                 read_pipe(&mut self.pipes, &mut self.buffer, token, stream, flags, &mut handle)?;
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Reads the remaining output of a run before its pipes are dropped.
