@@ -9,7 +9,7 @@
 //!   report until it is acknowledged. The run stays in the table until the database has it (E4).
 //! - A process that can't be killed uses no slot. It keeps its run open until `lost_after_s` has passed, or the worker stops (`remains`).
 //! - A working directory that does not respond uses one slot, no matter how many runs need it (`queue`).
-//! - An HTTP request that waits for its server uses no slot (`requests`).
+//! - An HTTP request that waits for its server uses no slot (`requests`, `slots`).
 //! - When the lease lapses, runs that have not started are dropped first. Running ones move to the next session (C1).
 //! - The table has at most `Limits::held_max` runs. Further stages are declined.
 //!
@@ -29,6 +29,7 @@ mod queue;
 mod remains;
 mod requests;
 mod sessions;
+mod slots;
 #[cfg(test)]
 mod tests;
 mod tombstones;
@@ -45,7 +46,6 @@ pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, L
 pub use kept::{KeptEvent, KeptJob};
 use queue::Queue;
 use remains::Remains;
-use requests::Slot;
 pub(crate) use requests::{SILENCE_SIGNAL, shares_process};
 pub use sessions::Claims;
 use tombstones::{Grave, Tombstones};
@@ -148,6 +148,17 @@ enum Timer {
     Abandon,
     /// A request frees its slot.
     Slot,
+}
+
+/// The use that a live run makes of a slot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Slot {
+    Taken,
+    /// Taken by a request, up to this BOOTTIME.
+    Until(i64),
+    /// A request waits without one.
+    Spared,
+    Free,
 }
 
 struct Held {

@@ -6,9 +6,10 @@ use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Usage, Values};
 
-use super::requests::{SLOT_US, Slot, error_of_death, shares_process};
+use super::requests::{error_of_death, shares_process};
+use super::slots::SLOT_US;
 use super::{
-    Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
+    Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs, Slot,
     SpawnFailure, Timer, Token,
 };
 
