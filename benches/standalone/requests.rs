@@ -17,8 +17,8 @@ use crate::support::figures::{Cpu, children_of, median, print_ratio, proportiona
 use crate::support::{Effort, directory, now, sleep_until};
 use crate::throughput::{AHEAD_MS, COUNT_FROM_MS, history, wait_recorded};
 
-/// A low estimate, for the time that a round needs to get ready.
-const JOBS_STORED_PER_MS: usize = 2;
+/// The time that a round allows for storing and importing a job.
+const MS_PER_JOB: i64 = 1;
 
 pub fn rate(effort: Effort) -> Result<()> {
     let runs = effort.pick(20_000, 6_000);
@@ -93,7 +93,7 @@ pub fn waiting(effort: Effort) -> Result<()> {
 
 /// Starts a server whose requests are all due at one instant. Returns shortly before it decides on them.
 fn prepare(dir: &std::path::Path, url: &str, runs: usize) -> Result<(Server, UnixMs)> {
-    let instant = now() + AHEAD_MS + (runs / JOBS_STORED_PER_MS) as i64;
+    let instant = now() + AHEAD_MS + runs as i64 * MS_PER_JOB;
     let request: JobSpec = serde_json::from_value(json!({"name": "request", "http": {"url": url}}))?;
     let job = |n| JobSpec { command: Default::default(), http: request.http.clone(), ..burst::once(&format!("once {n}"), instant) };
     server::populate(dir, (0..runs).map(job))?;
