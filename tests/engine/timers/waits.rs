@@ -217,3 +217,16 @@ fn work_that_a_wrong_clock_has_touched_runs_at_its_true_time() {
     assert_eq!(successes(&world, job), [(12_000, 12_000), (600_000, 600_000)]);
     assert_eq!(Vec::from_iter(world.starts.iter().map(|start| start.3)), [Trigger::Hook, Trigger::Timer]);
 }
+
+#[test]
+fn the_fan_outs_of_a_frequent_schedule_starve_no_timer() {
+    for overlap in ["skip", "queue_one", "queue_all", "replace"] {
+        let mut world = world();
+        let spec = json!({"name": "job", "schedule": "*/3 * * * * *", "fan_out": {"shards": 2}, "overlap": overlap});
+        let job = add(&mut world, spec, Habit { lasts_ms: 2_000, ..GOOD });
+        edit(&mut world, job, [set("a", 10_001), set("b", 10_002)]);
+        world.run_to(DAY + 30_000);
+        let done = world.history.values().filter(|run| run.trigger == Trigger::Timer && run.state == RunState::Succeeded);
+        assert_eq!(done.count(), 2, "{overlap}: {:#?}", world.diary);
+    }
+}

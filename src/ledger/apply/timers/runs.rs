@@ -28,7 +28,9 @@ impl Ledger {
         } else if self.is_paused(packed, now) {
             Some(TimerHold::Pause)
         } else {
-            let is_busy = || self.has_open(job) || self.fan_outs_of(job).next().is_some() || is_behind_fire();
+            // The fan-outs of fires can follow each other without a gap. So the parts of a timer meet theirs one by one.
+            let is_behind_timer = || self.flows.open_of(job).any(|(id, _)| id.step.is_some() && self.is_of_timer(id.flow));
+            let is_busy = || self.has_open(job) || is_behind_timer() || is_behind_fire();
             (packed.is_strict() && is_busy()).then_some(TimerHold::Overlap)
         }
     }
