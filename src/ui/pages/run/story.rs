@@ -27,6 +27,8 @@ pub fn started_by<'a>(page: &RunPage<'a>) -> &'a str {
         Trigger::MarkDone => "a mark by hand",
         Trigger::Resume => "a resume of its flow",
         Trigger::Backfill => "a backfill",
+        Trigger::Timer => "a timer",
+        Trigger::Hook => "a hook",
     }
 }
 
