@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use chrono_flow_consensus::StoredLog;
 use chrono_flow_ledger::{Ledger, decode_entry};
+use chrono_flow_model::runs::timer::past_ms;
 use chrono_flow_test_support::nginx::{Access, Nginx};
 use serde_json::{Value, json};
 
@@ -338,11 +339,9 @@ fn live() {
     endpoint.check(&application.promises.lock().unwrap());
     eventually("the database has each call, and no timer", || (recorded(&cluster) == (endpoint.calls.len() as i64, 0)).then_some(()));
 
-    // A release build ignores the variables for tests.
-    if !cfg!(debug_assertions) {
-        eprintln!("waiting 10 minutes, until the ledger may forget the last timer");
-        wait_until_ms(ended_ms + chrono_flow_model::limits::TIMER_PAST_MS);
-    }
+    // A release build ignores the variable.
+    eprintln!("the ledger may forget the last timer after {} s", past_ms() / 1_000);
+    wait_until_ms(ended_ms + past_ms());
     cluster.wait_ready();
     let began = Instant::now();
     eventually("the ledger is as small as before", || {

@@ -1,5 +1,5 @@
-//! Timers that are due at once, like deliveries, wait for a job that runs one at a time (PROTOCOL M4, M6, M7). Its editor pauses it, deletes
-//! it, or removes the parameter that they need, all without `force`. Each request is checked first, and reaches the ledger later.
+//! Timers that are due at once, like deliveries, wait for a job that runs one at a time (PROTOCOL M4, M6, M7). Its editor pauses it,
+//! deletes it, or removes the parameter that they need, all without `force`. Each request is checked first, and reaches the ledger later.
 
 use stateright::Property;
 

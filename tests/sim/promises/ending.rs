@@ -18,6 +18,8 @@ use super::jobs::TARGETS;
 use super::observer::Observer;
 
 const END_MS_MAX: u64 = 400_000;
+/// The timers of a job may run one at a time, each with its retries and later steps.
+const TIMER_MS_MAX: u64 = 30_000;
 const NEEDS_MS_MAX: u64 = 10_000;
 /// A new leader has judged a deadline within this time.
 const JUDGING_MS: u64 = 8_000;
@@ -84,7 +86,8 @@ impl Sim {
 
     /// Pauses all schedules, and waits until nothing has happened for some seconds.
     async fn let_work_end(&mut self) {
-        let until_ms = self.now_ms + END_MS_MAX;
+        let began_ms = self.now_ms;
+        let until_ms = began_ms + END_MS_MAX + self.witness.ledger.timers().len() * TIMER_MS_MAX;
         let mut quiet_s = 0;
         while quiet_s < 3 {
             self.await_leader().await;
@@ -92,7 +95,7 @@ impl Sim {
             let ledger = self.witness.ledger.clone();
             let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
             let roots = Vec::from_iter(jobs.filter(|job| job.spec.is_enabled && job.spec.after.is_empty()));
-            let with_timers = self.free_timers(END_MS_MAX.saturating_sub(until_ms.saturating_sub(self.now_ms)));
+            let with_timers = self.free_timers(self.now_ms - began_ms);
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
             check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?}", ledger.timers().all().next());
             let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
@@ -113,7 +116,7 @@ impl Sim {
                 .for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
             for Backfill { id, job_id, from, until, state, .. } in ledger.open_backfills().map(|open| open.progress.clone()) {
                 // A backfill pauses again and again at a time that a lost ledger has left unknown.
-                if state == BackfillState::Paused && !self.witness.earlier.is_empty() && until_ms - self.now_ms < END_MS_MAX / 2 {
+                if state == BackfillState::Paused && !self.witness.earlier.is_empty() && self.now_ms - began_ms > END_MS_MAX / 2 {
                     let call = Call { at: self.now().0, ask: Ask::Cancel, job: Some(job_id.0), times: from.0..=until.0 };
                     self.observer.as_mut().unwrap().story.calls.push(call);
                     self.steer(leader, id, BackfillAction::Cancel);

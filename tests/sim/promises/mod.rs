@@ -97,9 +97,9 @@ fn the_four_promises_hold_where_all_features_meet() {
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),
         }
     }
-    println!("{}", coverage.report());
-    assert!(failed.is_empty(), "repeat each with CHRONO_FLOW_SEED: {failed:?}");
     let missing = coverage.missing();
+    println!("{}\nNever used: {missing:?}", coverage.report());
+    assert!(failed.is_empty(), "repeat each with CHRONO_FLOW_SEED: {failed:?}");
     assert!(!is_whole || missing.is_empty(), "add these to the workload, or give a reason: {missing:?}");
 }
 

@@ -31,7 +31,7 @@ pub fn failure(launch: &Launch) -> Option<UnexpectedStatus> {
     launch.spec.http.as_ref().filter(|http| http.expand)?;
     let mut random = Random(launch.run.0.as_u64_pair().1);
     let status = random.pick(&[None, Some(FINAL_STATUS), Some(500), Some(503)])?;
-    Some(UnexpectedStatus { status, retry_after_s: random.pick(&[None, Some(3_600)]) })
+    Some(UnexpectedStatus { status, retry_after_s: random.pick(&[None, Some(3_600)]), became_get: false })
 }
 
 /// Compares each retry with the attempt before it, unless the job was edited in between.

@@ -27,9 +27,13 @@ impl<'a> Checks<'a> {
         let mut calls: BTreeMap<Name, Vec<&TimerCall>> = BTreeMap::new();
         story.timer_calls.iter().for_each(|call| calls.entry((call.job, &call.key)).or_default().push(call));
         // A lost ledger takes its last answers with it.
-        for (name @ (job, _), calls) in calls.into_iter().filter(|(_, calls)| Some(calls[0].sent) > story.outage_end) {
+        for (name @ (job, key), calls) in calls.into_iter().filter(|(_, calls)| Some(calls[0].sent) > story.outage_end) {
             let fates = self.fates(&calls);
-            let started = BTreeSet::from_iter(self.first_tries(name).map(|command| command.due));
+            // A person may repeat the skipped run of a timer that was deleted.
+            let repaired = BTreeSet::from_iter(self.shown_of(job).into_iter().filter(|it| it.is_repaired).map(|it| it.due));
+            let is_unasked = |it: &&Command| it.is_first_of_timer || self.truth.has_records(it.due) && !repaired.contains(&it.due);
+            let commands = story.commands.iter().filter(|it| it.key.as_deref() == Some(key) && it.job == job);
+            let started = BTreeSet::from_iter(commands.filter(is_unasked).map(|command| command.due));
             for due in &started {
                 let is_unanswered = calls.iter().any(|call| call.edit == Edit::Deliver(None) && call.answer == Answer::None);
                 let is_allowed = fates.get(due).map_or(is_unanswered, |fate| *fate != Fate::Withdrawn);
