@@ -38,7 +38,7 @@ impl Hook {
 
         // Another kind of event may lack some pointers. So a value that differs counts first.
         for (pointer, wanted) in &self.when {
-            if let Some(text) = payload.text(pointer).ok().filter(|text| text != wanted) {
+            if let Some(text) = payload.text(pointer).ok().filter(|text| text != wanted && !payload.is_boolean(pointer, wanted)) {
                 return Ok(Selection::Filtered(visible(&format!("`{pointer}` is {}, not `{wanted}`", form::shown(&text.into()))).into()));
             }
         }
@@ -60,9 +60,12 @@ impl Hook {
 
 /// Valid JSON. No signature covers `Content-Type`, and `curl -d` calls everything a form. So the body counts first.
 fn json_of(call: &Call) -> Result<Cow<'_, str>, String> {
+    let kind = call.header("content-type").unwrap_or_default().to_ascii_lowercase();
+    if kind.starts_with("multipart/") && call.body.trim_ascii_start().starts_with(b"--") {
+        return Err("the body is multipart. Send JSON, or a form as application/x-www-form-urlencoded".into());
+    }
     let text = text_of(call)?.trim_start_matches('\u{feff}');
-    let is_form =
-        call.header("content-type").is_some_and(|kind| kind.to_ascii_lowercase().starts_with("application/x-www-form-urlencoded"));
+    let is_form = kind.starts_with("application/x-www-form-urlencoded");
     let json = if is_form && !text.trim_start().starts_with(['{', '[']) { json_of_form(text)?.into() } else { Cow::from(text) };
     serde_json::from_str::<IgnoredAny>(&json).map_err(|error| format!("the payload is not valid JSON: {error}"))?;
     Ok(json)
@@ -121,6 +124,11 @@ impl<'a> Payload<'a> {
             Some(json) if json.starts_with('"') => serde_json::from_str(json).map_err(|_| format!("`{pointer}` is not valid Unicode")),
             Some(json) => Ok((*json).to_owned()),
         }
+    }
+
+    /// YAML also spells its booleans `False` and `TRUE`, and a document keeps that spelling.
+    fn is_boolean(&self, pointer: &str, wanted: &str) -> bool {
+        self.found.get(pointer).is_some_and(|json| matches!(*json, "true" | "false") && json.eq_ignore_ascii_case(wanted))
     }
 
     fn parameter(&self, pointer: &str) -> Result<String, String> {

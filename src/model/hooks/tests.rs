@@ -83,6 +83,26 @@ fn a_value_that_is_missing_or_in_doubt_is_refused() {
     }
 }
 
+#[test]
+fn a_condition_ignores_the_case_of_a_boolean_but_not_of_a_string() {
+    let hook = Hook { when: [("/0".into(), "False".into())].into(), ..Hook::of_job("j".into()) };
+    let starts = |body: &str| matches!(hook.select(&call(&[], body)), Ok(Selection::Start(_)));
+    assert_eq!(["[false]", "[true]", r#"["False"]"#, r#"["false"]"#].map(starts), [true, false, true, false]);
+}
+
+#[test]
+fn a_plus_in_the_key_needs_no_escape_in_a_query() {
+    let call = Call { key: Some("a b".into()), ..call(&[], "") };
+    assert_eq!(["a+b", "a b", "ab"].map(|key| Verify::Token.check("h", key, &call, UnixMs(0)).is_ok()), [true, true, false]);
+}
+
+#[test]
+fn the_refusal_of_a_multipart_form_names_the_cause() {
+    let body = "--x\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--x--\r\n";
+    let why = value("/a", &call(&[("content-type", "multipart/form-data; boundary=x")], body)).unwrap_err();
+    assert!(why.contains("is multipart"), "{why}");
+}
+
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(Value::Null), any::<i64>().prop_map(Value::from), "[\"\\\\,:}ä\n]{0,4}".prop_map(Value::from)];
     leaf.prop_recursive(3, 60, 6, |inner| {

@@ -89,7 +89,11 @@ impl Verify {
             Verify::Token => {
                 let login = call.header("authorization").and_then(|login| login.split_once(' '));
                 let bearer = login.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token.trim());
-                check_token(key, call.key.as_deref().or(bearer).ok_or("it has neither `Authorization: Bearer KEY` nor `?key=KEY`")?)
+                match &call.key {
+                    // People paste base64 into a query, where each `+` arrives as a blank.
+                    Some(given) => check_token(key, given).or_else(|_| check_token(key, &given.replace(' ', "+"))),
+                    None => check_token(key, bearer.ok_or("it has neither `Authorization: Bearer KEY` nor `?key=KEY`")?),
+                }
             }
             Verify::Gitlab => check_token(key, required(call, "x-gitlab-token")?),
             Verify::Github => {
