@@ -42,6 +42,8 @@ impl Server {
         let address = format!("127.0.0.1:{port}");
         let mut command = Command::new(program);
         command.arg("--data-dir").arg(dir).args(["--http-listen", &address, "--slots", &slots.to_string()]);
+        // As without `--slots`. Older builds would refuse the flag.
+        command.env("CHRONO_FLOW_REQUESTS", "10000");
         command.stderr(File::create(dir.join("log"))?);
         let started = Instant::now();
         let child = command.spawn().context(program.to_owned())?;

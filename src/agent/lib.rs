@@ -139,6 +139,17 @@ impl Agent {
 
     /// Like `start`, with a guardian that is already running (see [`begin`]).
     pub async fn start_with(guardian: Waiting, config: AgentConfig, controllers: Vec<String>, dial: Arc<dyn Dial>) -> Result<Agent> {
+        Agent::start_with_requests(guardian, config, 0, controllers, dial).await
+    }
+
+    /// Like `start_with`, but up to `requests_max` HTTP requests wait for their servers without a slot.
+    pub async fn start_with_requests(
+        guardian: Waiting,
+        config: AgentConfig,
+        requests_max: u32,
+        controllers: Vec<String>,
+        dial: Arc<dyn Dial>,
+    ) -> Result<Agent> {
         ensure!(!controllers.is_empty(), "a worker needs at least one controller");
         ensure!(
             (1..=WORKER_SLOTS_MAX).contains(&config.slots),
@@ -157,6 +168,7 @@ impl Agent {
         let life = Life {
             guardian,
             config: config.clone(),
+            requests_max,
             data_dir,
             requests: waiting_requests,
             report_queue: report_queue.clone(),
@@ -290,6 +302,7 @@ impl Drop for Agent {
 struct Life {
     guardian: Waiting,
     config: AgentConfig,
+    requests_max: u32,
     data_dir: DataDir,
     requests: mpsc::Receiver<AgentRequest>,
     report_queue: Arc<ReportQueue>,
@@ -319,7 +332,7 @@ impl Life {
     }
 
     fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, Driver)>) {
-        let Life { guardian, config, data_dir, requests, report_queue, status, grant_wish } = self;
+        let Life { guardian, config, requests_max, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
             let owner = Owner { data_dir: data_dir.id, boot: journal::boot_id()? };
             // When the guardian is ready, no earlier command is running, except kept ones.
@@ -343,7 +356,7 @@ impl Life {
             // The guardian keeps the original limit. It has the pipes of kept runs.
             let original = open_files::limit();
             let raised = open_files::raise_limit();
-            runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots));
+            runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots).min(requests_max));
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
             let entered = runtime.enter();
             let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;

@@ -2,8 +2,6 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Maximum number of requests that wait without a slot.
-const SPARED_MAX: u64 = 10_000;
 /// A request has two pipes. The agent adds its spool file, and the sender up to two connections.
 const FILES_PER_REQUEST: u64 = 4;
 /// Left for everything else, or a third of a low limit: starts in transit, clients, and idle connections.
@@ -27,5 +25,5 @@ pub(crate) fn requests_max(limit: u64) -> u64 {
 
 /// How many requests can wait beside the runs in these slots.
 pub(crate) fn spared_max(limit: u64, slots: u32) -> u32 {
-    requests_max(limit).saturating_sub(slots.into()).min(SPARED_MAX) as u32
+    requests_max(limit).saturating_sub(slots.into()).try_into().unwrap_or(u32::MAX)
 }

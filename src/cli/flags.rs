@@ -168,6 +168,10 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_SLOTS", value_name = "N")]
     pub(super) slots: Option<u32>,
 
+    /// How many HTTP requests may wait for their servers without a slot. [default: 10000, or 0 if --slots is set]
+    #[arg(long, env = "CHRONO_FLOW_REQUESTS", value_name = "N")]
+    pub(super) requests: Option<u32>,
+
     /// A label of this worker, as name=value (repeatable).
     #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = values::label)]
     pub(super) labels: Vec<(String, String)>,

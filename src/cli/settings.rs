@@ -21,6 +21,8 @@ use super::flags::{DatabaseFlags, Flags, LogFormat};
 
 const ELECTION_TIMEOUT_MS_DEFAULT: u64 = 500;
 const DRAIN_S_DEFAULT: u64 = 10;
+/// Maximum number of HTTP requests that wait without a slot.
+const REQUESTS_MAX: u32 = 10_000;
 
 impl DatabaseFlags {
     /// The settings of the PostgreSQL database.
@@ -49,6 +51,17 @@ impl Flags {
         self.log_format == LogFormat::Json
     }
 
+    /// How many HTTP requests may wait without a slot. Whoever sets only `--slots` may rely on it to protect a slow server.
+    pub fn requests_max(&self) -> u32 {
+        self.requests.unwrap_or(if self.slots.is_some() { 0 } else { REQUESTS_MAX })
+    }
+
+    /// A side effect of these flags, for the log.
+    pub fn notice(&self) -> Option<&'static str> {
+        (self.metrics_jobs.is_some() && self.metrics_reserves.is_none())
+            .then_some("the reserves of top folders for metrics are off, because --metrics-jobs is set. --metrics-reserves turns them on")
+    }
+
     /// The validated settings of the role. The error names the flag.
     pub fn config(mut self, secrets: Secrets) -> Result<Config, String> {
         self.role = self.role.map(|role| words::choose(&role, ["controller", "worker"], |name| name).map_or(role, str::to_owned));
@@ -58,6 +71,9 @@ impl Flags {
         }
         if self.no_new_privileges == Some(true) {
             self.refuse("contradicts --no-new-privileges. Give only one of them", &[("allow-setuid", self.allow_setuid == Some(true))])?;
+        }
+        if let Some(requests) = self.requests.filter(|requests| *requests > REQUESTS_MAX) {
+            return Err(format!("--requests is {requests}; allowed: 0 to {REQUESTS_MAX}"));
         }
         let config = match self.role.as_deref().unwrap_or_default() {
             "" => self.standalone()?,
@@ -293,9 +309,10 @@ impl Flags {
         ]
     }
 
-    fn of_execution(&self) -> [(&'static str, bool); 8] {
+    fn of_execution(&self) -> [(&'static str, bool); 9] {
         [
             ("slots", self.slots.is_some()),
+            ("requests", self.requests.is_some()),
             ("label", !self.labels.is_empty()),
             ("drain-s", self.drain_s.is_some()),
             ("keep-runs-s", self.keep_runs_s.is_some()),

@@ -69,20 +69,22 @@ pub fn run() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     telemetry::start(cli.flags.logs_json());
+    let (requests_max, notice) = (cli.flags.requests_max(), cli.flags.notice());
     let config = match cli.flags.config(secrets) {
         Ok(config) => config,
         Err(wrong) => return wrong_usage(&wrong),
     };
+    notice.inspect(|notice| log::info!("{notice}"));
     if !matches!(config, Config::Worker(_)) {
         memory::prefer_speed();
     }
     let ended = match config {
-        Config::Standalone(config) => standalone::run(config),
+        Config::Standalone(config) => standalone::run_with_requests(config, requests_max),
         Config::Controller(config) => {
             config.database.warnings().iter().for_each(|warning| log::warn!("{warning}"));
             controller::run(config)
         }
-        Config::Worker(config) => worker::run(config),
+        Config::Worker(config) => worker::run_with_requests(config, requests_max),
     };
     match ended {
         Ok(()) => ExitCode::SUCCESS,

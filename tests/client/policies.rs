@@ -218,6 +218,8 @@ fn jobs_with_metrics(flags: &[&str], each: usize) -> [usize; 2] {
             admin.send("POST", "/jobs/batch", json!({"jobs": jobs})).expect(200);
         }
     }
+    let notices = teams.server.log().iter().filter(|line| line.contains("--metrics-reserves turns them on")).count();
+    assert_eq!(notices, usize::from(matches!(flags, ["--metrics-jobs", _])));
     let text = admin.get("/metrics").text;
     let counts = ["a", "b"].map(|folder| text.matches(&format!("chrono_flow_job_failures{{job_name=\"{folder}/")).count());
     has(text, &[&format!("chrono_flow_jobs_without_metrics {}", 2 * each - counts[0] - counts[1])]);

@@ -42,7 +42,7 @@ fn stored_tokens_are_traced_by_the_names_of_their_makers() {
     old_token(&server, "other", "local");
     let count = |query: &str| server.get(&format!("/tokens{query}")).json().as_array().map(Vec::len);
     assert_eq!(count(&format!("?made_by={first}")), Some(2));
-    assert_eq!(server.get("/tokens?made_by=").json()["parameter"], "made_by");
+    assert_eq!(count("?made_by="), Some(0));
     assert_eq!(server.send("DELETE", "/sessions/alice@kranich.example?cascade=true", &[], "").status, 204);
     assert_eq!(count(""), Some(1));
 }

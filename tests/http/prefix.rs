@@ -86,8 +86,9 @@ fn no_script_or_style_has_an_address_that_ignores_the_prefix() {
 
 #[test]
 fn requests_work_with_and_without_the_prefix_and_responses_always_have_it() {
-    // The second prefix is also the path of a route.
-    for (prefix, sent) in [("/tools/cron", "/tools/cron"), ("/tools/cron", ""), ("/jobs", "/jobs"), ("/jobs", "")] {
+    // All but the first are also paths of routes.
+    let prefixes = ["/tools/cron", "/jobs", "/hooks", "/hooks/cron", "/hook-keys", "/secrets", "/timers"];
+    for (prefix, sent) in prefixes.into_iter().flat_map(|prefix| [(prefix, prefix), (prefix, "")]) {
         let server = start(prefix, false);
         let get = |path: &str| server.get(&format!("{sent}{path}"));
         let location = |answer: Response| answer.header("location").unwrap().strip_prefix(prefix).unwrap().to_owned();
@@ -100,10 +101,26 @@ fn requests_work_with_and_without_the_prefix_and_responses_always_have_it() {
         assert_eq!(get("/openapi.json").json()["servers"], json!([{"url": prefix}]));
         assert_eq!(get("/").json()["paths"][0], format!("{prefix}/jobs"));
         assert_eq!(location(get("/ui")), "/ui/");
-        assert_eq!((get("/healthz").status, get("/ui/").status, get("/ui/nothing").status), (200, 200, 404));
+        // There, `ui/nothing` is a name for a route without GET.
+        let unknown = if ["/hook-keys", "/secrets"].contains(&sent) { 405 } else { 404 };
+        assert_eq!((get("/healthz").status, get("/ui/").status, get("/ui/nothing").status), (200, 200, unknown));
         assert_eq!(server.get(&format!("{prefix}x/jobs")).status, 404);
     }
-    assert_eq!(start("/cron", false).send("GET", "/cron", &["accept: text/html"], "").header("location"), Some("/cron/ui/"));
+}
+
+#[test]
+fn a_new_route_takes_no_prefix_away() {
+    let of_release_3 = "access audit backfills backup calendars cluster fates folders healthz invitations jobs locks metrics next \
+        notifications openapi.json plan readyz runs schedules sessions targets tokens ui whoami workers";
+    let firsts = BTreeSet::from_iter(routes().filter_map(|(_, pattern, _)| pattern.split('/').nth(1)));
+    let newer = firsts.into_iter().filter(|first| !first.is_empty() && !of_release_3.split(' ').any(|old| old == *first));
+    for prefix in newer.chain(["cron", "secrets/cron", "jobs/a/timers"]).map(|path| format!("/{path}")) {
+        let server = start(&prefix, false);
+        assert_eq!(server.send("GET", &prefix, &["accept: text/html"], "").header("location"), Some(&*format!("{prefix}/ui/")));
+        for path in ["/jobs", "/hooks", &format!("{prefix}/jobs"), &format!("{prefix}/hooks")] {
+            assert_eq!(server.get(path).json(), json!([]), "{path} under {prefix}");
+        }
+    }
 }
 
 #[test]

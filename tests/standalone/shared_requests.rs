@@ -82,7 +82,7 @@ fn sender(place: &Place) -> Pid {
 #[test]
 fn requests_that_hang_or_never_end_leave_the_only_slot_to_others() {
     let place = Place::new();
-    let server = place.start_with(&["--slots", "1"], &[]);
+    let server = place.start_with(&["--slots", "1", "--requests", "100"], &[]);
     let api = server.api();
     let [hangs, cancelled] = ["hangs", "cancelled"].map(|name| Call::start(&api, json!({"name": name})));
     // So many that the worker always has output to read.
@@ -100,6 +100,41 @@ fn requests_that_hang_or_never_end_leave_the_only_slot_to_others() {
     [cancelled, late].iter().for_each(Call::wait_hang_up);
     hangs.finish(HEAD);
     hangs.expect(&api, "succeeded");
+}
+
+#[test]
+fn slots_that_an_admin_has_set_limit_requests_too() {
+    for (flags, at_once) in [(&["--slots", "2"][..], 2), (&["--slots", "1", "--requests", "2"], 3)] {
+        let place = Place::new();
+        let server = place.start_with(flags, &[]);
+        let api = server.api();
+        let calls = Vec::from_iter((0..at_once).map(|n| Call::start(&api, json!({"name": format!("slow {n}")}))));
+        let next = api.create(json!({"name": "next", "http": {"url": format!("http://{}/", calls[0].listener.local_addr().unwrap())}}));
+        api.run_now(&next, None);
+        // Far longer than a request takes to free its slot.
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        assert!(calls[0].listener.accept().is_err(), "{flags:?}");
+        calls[0].finish(HEAD);
+        eventually("the next request arrives", || calls[0].listener.accept().ok());
+    }
+}
+
+#[test]
+fn without_flags_more_requests_wait_than_there_are_slots() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let calls = Vec::from_iter((0..65).map(|n| Call::start(&api, json!({"name": format!("slow {n}")}))));
+    calls[0].finish(HEAD);
+    calls[0].expect(&api, "succeeded");
+}
+
+#[test]
+fn too_many_requests_are_refused() {
+    let place = Place::new();
+    let mut server = place.launch(&["--requests", "10001"], &[]);
+    server.wait_log("--requests is 10001; allowed: 0 to 10000");
+    assert!(!server.wait_exit().success());
 }
 
 #[test]

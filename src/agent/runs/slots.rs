@@ -15,6 +15,9 @@ impl Runs {
 
     /// Sets the time at which a request frees its slot.
     pub(super) fn limit_slot(&mut self, token: Token, due: i64) {
+        if self.spared_max == 0 {
+            return;
+        }
         if let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| live.is_shared_request && live.has_slot()) {
             live.slot = Slot::Until(due);
             self.timers.insert((due, token, Timer::Slot));

@@ -46,7 +46,7 @@ pub struct Incoming {
 pub async fn answer(context: Arc<Context>, mut incoming: Incoming) -> Response {
     let started = Instant::now();
     let (method, path) = (incoming.method.clone(), incoming.path.clone());
-    incoming.path = prefix::inner(&context.site, &path).to_owned();
+    incoming.path = prefix::requested(&context.site, &method, &path, &incoming.headers).to_owned();
     prefix::take_cookies(&context.site, &mut incoming.headers);
     let (shared, peer) = (context.clone(), incoming.peer);
     let found = OnceLock::new();

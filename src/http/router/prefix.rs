@@ -4,7 +4,8 @@
 //! prefix, and always answers with it. That also works for clients that connect directly.
 
 use bytes::Bytes;
-use hyper::header::{CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LINK, LOCATION, REFRESH, SET_COOKIE};
+use hyper::Method;
+use hyper::header::{ACCEPT, CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LINK, LOCATION, REFRESH, SET_COOKIE};
 use warp::reply::Response;
 
 use crate::message::buffered::Buffered;
@@ -18,17 +19,43 @@ use chrono_flow_ui as ui;
 const ADDRESSES: [(HeaderName, &str); 3] = [(LOCATION, ""), (LINK, "<"), (REFRESH, "0;url=")];
 /// These paths can be a prefix although routes continue them with a value, because that value is an id and never the name of a route.
 const BEFORE_IDS: [&str; 2] = ["/jobs", "/runs"];
+/// Routes with one of these segments are newer than release 3. A server may have their path as its prefix already, so they give way to it.
+const NEWER: [&str; 7] = ["deadlines", "hook-keys", "hooks", "occurrences", "policies", "secrets", "timers"];
 
-/// Reads `--public-url`. Refuses a path with which a request could have two meanings.
+fn gives_way(pattern: &str) -> bool {
+    pattern.split('/').any(|segment| NEWER.contains(&segment))
+}
+
+/// The patterns that also match the path of another route with the prefix.
+fn rivals(site: &Site) -> impl Iterator<Item = &'static str> {
+    let is_safe = site.prefix.is_empty() || BEFORE_IDS.contains(&site.prefix.as_str());
+    find::all().filter(move |_| !is_safe).filter_map(|route| find::pattern_of(&site.outer(route.pattern)))
+}
+
+/// Reads `--public-url`. Refuses a path with which a request could have two meanings, unless one of them gives way.
 pub fn site(public_url: Option<&str>) -> Result<Site, String> {
     let Some(url) = public_url else { return Ok(Site::default()) };
     let refuse = |why: String| format!("--public-url is `{url}`; {why}");
     let site = Site::parse(url).map_err(refuse)?;
-    let is_safe = site.prefix.is_empty() || BEFORE_IDS.contains(&site.prefix.as_str());
-    if !is_safe && find::all().any(|route| is_route(&site.outer(route.pattern))) {
+    if !rivals(&site).all(gives_way) {
         return Err(refuse(format!("this server has routes of its own under `{}`. Choose another path, such as /cron", site.prefix)));
     }
     Ok(site)
+}
+
+/// Logs it if the prefix hides some paths of a route.
+pub fn warn_of_rival(site: &Site) {
+    if let Some(pattern) = rivals(site).next() {
+        let (example, whole) = (site.outer("/jobs"), site.outer(pattern));
+        log::warn!("with this --public-url, {example} means /jobs, and not {pattern}. Use {whole}, and let the proxy pass the path on");
+    }
+}
+
+/// The path of a request without the prefix. The public URL itself leads a browser to the pages, also if a newer route has that path.
+pub fn requested<'a>(site: &Site, method: &Method, path: &'a str, headers: &HeaderMap) -> &'a str {
+    let wants_page =
+        || method.is_safe() && headers.get(ACCEPT).is_some_and(|kinds| kinds.to_str().is_ok_and(|it| it.contains("text/html")));
+    if path == site.prefix && wants_page() && find::pattern_of(path).is_some_and(gives_way) { "/" } else { inner(site, path) }
 }
 
 /// The address without the prefix, as the routes know it. It may have a query.

@@ -24,7 +24,12 @@ pub fn is_page(address: &str) -> bool {
 
 /// Whether a route has this path, with any method.
 pub fn is_route(path: &str) -> bool {
-    all().any(|route| matched(route.pattern, path).is_some())
+    pattern_of(path).is_some()
+}
+
+/// The pattern of the routes that have this path.
+pub fn pattern_of(path: &str) -> Option<&'static str> {
+    all().map(|route| route.pattern).find(|pattern| matched(pattern, path).is_some())
 }
 
 pub enum Found {

@@ -81,6 +81,7 @@ impl Server {
     /// Listens on `listen` (`host:port`). Port 0 chooses a free port. The error names the address.
     pub async fn bind(listen: &str, mut settings: Settings) -> io::Result<Server> {
         let site = prefix::site(settings.public_url.as_deref()).map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
+        prefix::warn_of_rival(&site);
         let (listener, local_addr) = bind(listen, "HTTP").await?;
         let for_hooks = if let Some(listen) = &settings.hooks_listen { Some(bind(listen, "hooks").await?) } else { None };
         settings.allowed_hosts.extend(listen.rsplit_once(':').map(|(host, _)| host.to_owned()));

@@ -58,13 +58,18 @@ const RECORD_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: StandaloneConfig) -> Result<()> {
+    run_with_requests(config, 0)
+}
+
+/// Like `run`, but up to `requests_max` HTTP requests wait for their servers without a slot.
+pub fn run_with_requests(config: StandaloneConfig, requests_max: u32) -> Result<()> {
     disk::spend_reserve(&config.data_dir);
     let Execution { run_as, user, setuid, .. } = &config.execution;
     let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
-    block_on(serve(config, guardian))
+    block_on(serve(config, requests_max, guardian))
 }
 
-async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
+async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -> Result<()> {
     let started = std::time::Instant::now();
     let data_dir = config.data_dir.clone();
     let _lock = take_data_dir(&data_dir)?;
@@ -98,7 +103,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let early_signals = (config.execution.keep_runs_s > 0).then(Signals::listen);
     let to_engine = Arc::new(ToEngine(watch::Sender::new(None)));
     let agent_config = config.execution.for_worker(WorkerId(OWN_WORKER.into()), IN_PROCESS, &data_dir);
-    let agent = Agent::start_with(guardian, agent_config, vec![CONTROLLER.into()], to_engine.clone());
+    let agent = Agent::start_with_requests(guardian, agent_config, requests_max, vec![CONTROLLER.into()], to_engine.clone());
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     let store = Arc::new(SqliteStore::open(&file).context("can't open the database")?);
     let cluster = match consensus::describe(&data_dir.join("raft"))? {

@@ -32,12 +32,17 @@ use network::Network;
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: WorkerConfig) -> Result<()> {
-    let Execution { run_as, user, setuid, .. } = &config.execution;
-    let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
-    block_on(serve(config, guardian))
+    run_with_requests(config, 0)
 }
 
-async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
+/// Like `run`, but up to `requests_max` HTTP requests wait for their servers without a slot.
+pub fn run_with_requests(config: WorkerConfig, requests_max: u32) -> Result<()> {
+    let Execution { run_as, user, setuid, .. } = &config.execution;
+    let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
+    block_on(serve(config, requests_max, guardian))
+}
+
+async fn serve(config: WorkerConfig, requests_max: u32, guardian: Waiting) -> Result<()> {
     let _lock = take_data_dir(&config.data_dir)?;
     let mut signals = Signals::listen()?;
     upgrade::set_journal_aside(&config.data_dir)?;
@@ -46,7 +51,8 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
         joined = Network::join(&config) => joined?,
         _ = signals.next() => return Ok(()),
     };
-    let agent = Agent::start_with(guardian, network.agent_config.clone(), network.controllers(), network.to_controllers());
+    let agent =
+        Agent::start_with_requests(guardian, network.agent_config.clone(), requests_max, network.controllers(), network.to_controllers());
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     log::info!(
         "chrono-flow {}: worker {} with {} slots connects to {}; data in {}",

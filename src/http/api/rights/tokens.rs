@@ -11,7 +11,6 @@ use crate::auth::caller::{Caller, SESSION_MS};
 use crate::context::Context;
 use crate::message::json;
 use crate::message::problem::Problem;
-use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
@@ -39,10 +38,8 @@ pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     context.engine.catch_up().await;
     let mut tokens = context.engine.tokens();
-    match request.query.one("made_by")? {
-        Some("") => return Err(not_allowed("made_by", "", "the id of a token, or the name of an identity")),
-        Some(maker) => tokens = token::made_through(maker, &tokens),
-        None => {}
+    if let Some(maker) = request.query.one("made_by")? {
+        tokens = token::made_through(maker, &tokens);
     }
     let mut views: Vec<TokenView> = tokens.into_iter().map(|(id, token)| TokenView::new(id, token)).collect();
     views.sort_by_key(|view| std::cmp::Reverse(view.created_at));

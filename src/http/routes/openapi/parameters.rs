@@ -128,8 +128,9 @@ pub fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         }
         "force" => ("Deletes the target even if a job, a folder or a rule names it.", json!({"type": "boolean"}), json!(false)),
         "made_by" => {
-            let about = "Only tokens that were created, directly or not, by the token with this id, or by the identity with this name.";
-            (about, json!({"type": "string", "minLength": 1}), json!("4Kq0ZtB9"))
+            let about = "Only tokens that were created, directly or not, by the token with this id, or by the identity with this name. \
+                An empty value matches no token.";
+            (about, json!({"type": "string"}), json!("4Kq0ZtB9"))
         }
         "cascade" => ("Also revokes the tokens that `GET /tokens?made_by=…` lists.", json!({"type": "boolean"}), json!(false)),
         "If-Match" => (
