@@ -4,7 +4,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use hyper::header::{HeaderMap, RETRY_AFTER};
+use jiff::civil::DateTime;
 use jiff::fmt::rfc2822::DateTimeParser;
+use jiff::tz::Offset;
 
 use chrono_flow_model::UnixMs;
 
@@ -51,7 +53,10 @@ pub fn retry_after(headers: &HeaderMap, now: UnixMs) -> Option<Duration> {
     if let Ok(seconds) = text.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds).ok();
     }
-    let until = DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond();
+    // HTTP has two older forms of a date: those of RFC 850 and of asctime(3).
+    let read = |format| Offset::UTC.to_timestamp(DateTime::strptime(format, text).ok()?).ok();
+    let older = || ["%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"].into_iter().find_map(read);
+    let until = DateTimeParser::new().parse_timestamp(text).ok().or_else(older)?.as_millisecond();
     Some(Duration::from_millis(u64::try_from(until.saturating_sub(now.0)).unwrap_or(0)))
 }
 
@@ -72,6 +77,7 @@ mod tests {
             |text: &str| retry_after(&HeaderMap::from_iter([(RETRY_AFTER, text.parse().unwrap())]), now).map(|pause| pause.as_secs());
         assert_eq!(pause("120"), Some(120));
         assert_eq!(pause("Sun, 06 Nov 1994 08:49:37 GMT"), Some(30));
+        assert_eq!([pause("Sunday, 06-Nov-94 08:49:37 GMT"), pause("Sun Nov  6 08:49:37 1994")], [Some(30); 2]);
         assert_eq!(pause("Sun, 06 Nov 1994 08:00:00 GMT"), Some(0));
         assert_eq!([pause("-1"), pause("NaN"), pause("soon")], [None; 3]);
     }
