@@ -51,6 +51,20 @@ fn a_retry_keeps_the_key_while_the_server_may_have_done_the_work() {
 }
 
 #[test]
+fn a_status_that_is_not_about_the_work_keeps_the_key() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    let turns = InTurn(&[Answers(524), Answers(404), Answers(401), Says(303, "location: /receipt\r\n", ""), Answers(500), Answers(200)]);
+    let inbox = Inbox::new(turns);
+    let http = json!({"url": inbox.url(), "method": "POST", "follow_redirects": true});
+    let job = api.create(json!({"name": "a", "http": http, "retry": {"max_attempts": 9, "backoff_s": 0}}));
+    run(&api, &job, json!({}));
+    let first = &attempts(&api, &job, 5)[0];
+    assert_eq!(Vec::from_iter(inbox.letters().iter().map(|it| it.header("idempotency-key"))), [&first.id; 6]);
+}
+
+#[test]
 fn each_part_names_its_shard_and_has_a_key_of_its_own() {
     let place = Place::new();
     let server = place.start();

@@ -6,6 +6,7 @@
 use super::ending::{REQUEST_MARK, of_request};
 use crate::{Outcome, RunState};
 
+const REDIRECTED: &str = "after a redirect, ";
 const PAUSE_OPEN: &str = "Retry-After: ";
 const PAUSE_CLOSE: &str = " s, ";
 /// The ledger ends the error with this if it spares the remaining attempts.
@@ -16,6 +17,8 @@ pub const FINAL_NOTE: &str = "; no retry, because of `http.final_status`";
 pub struct UnexpectedStatus {
     pub status: u16,
     pub retry_after_s: Option<u32>,
+    /// A redirect has turned the request into a GET, so the status is not about the work.
+    pub became_get: bool,
 }
 
 impl UnexpectedStatus {
@@ -25,7 +28,8 @@ impl UnexpectedStatus {
         let pause = self.retry_after_s.map(|seconds| format!("{PAUSE_OPEN}{seconds}{PAUSE_CLOSE}")).unwrap_or_default();
         let expected: Vec<String> = expected.iter().map(u16::to_string).collect();
         let expected = if expected.is_empty() { "200 to 299".to_owned() } else { expected.join(", ") };
-        of_request(format_args!("{} ({pause}expected status: {expected})", status.trim_end()))
+        let redirect = if self.became_get { REDIRECTED } else { "" };
+        of_request(format_args!("{} ({redirect}{pause}expected status: {expected})", status.trim_end()))
     }
 
     /// None if the run has ended in another way.
@@ -33,16 +37,17 @@ impl UnexpectedStatus {
         let error = outcome.error.as_deref().filter(|_| outcome.state == RunState::Failed)?;
         let (status, rest) = error.strip_prefix(REQUEST_MARK)?.split_once(' ')?;
         let pause = || rest.split_once(PAUSE_OPEN)?.1.split_once(PAUSE_CLOSE)?.0.parse().ok();
-        Some(UnexpectedStatus { status: status.parse().ok()?, retry_after_s: pause() })
+        Some(UnexpectedStatus { status: status.parse().ok()?, retry_after_s: pause(), became_get: rest.contains(REDIRECTED) })
     }
 
     /// Whether the server may have done the work under this idempotency key all the same. `is_repeat`: an earlier attempt had the key.
     pub fn leaves_doubt(self, is_repeat: bool) -> bool {
         match self.status {
-            // A gateway answers for a server that may still be working.
-            502..=504 => true,
-            // "The first request is still running" and "not now" don't say how that one has ended.
-            409 | 429 => is_repeat,
+            _ if self.became_get => true,
+            // A gateway answers for a server that may still be working. Cloudflare has its own numbers.
+            502..=504 | 520..=530 => true,
+            // A login, a router or a limit can refuse a request before its key is looked up. 409: the first one is still running.
+            401 | 403 | 404 | 407..=409 | 429 => is_repeat,
             _ => false,
         }
     }
@@ -62,10 +67,13 @@ mod tests {
 
     #[test]
     fn the_errors_of_workers_keep_their_meaning() {
-        assert_eq!(read("HTTP 410 Gone (expected status: 200 to 299)"), Some(UnexpectedStatus { status: 410, retry_after_s: None }));
+        assert_eq!(
+            read("HTTP 410 Gone (expected status: 200 to 299)"),
+            Some(UnexpectedStatus { status: 410, retry_after_s: None, became_get: false })
+        );
         assert_eq!(
             read("HTTP 599 (Retry-After: 7 s, expected status: 200)"),
-            Some(UnexpectedStatus { status: 599, retry_after_s: Some(7) })
+            Some(UnexpectedStatus { status: 599, retry_after_s: Some(7), became_get: false })
         );
         assert_eq!(read("HTTP request failed: the response with status 410 is cut off"), None);
     }
@@ -75,8 +83,10 @@ mod tests {
 
         #[test]
         fn a_response_reads_back(status in 100..1000_u16, retry_after_s: Option<u32>, name in "[A-Za-z' ]{0,9}", expected: Vec<u16>) {
-            let response = UnexpectedStatus { status, retry_after_s };
-            prop_assert_eq!(read(&response.error(&name, &expected)), Some(response));
+            for became_get in [false, true] {
+                let response = UnexpectedStatus { status, retry_after_s, became_get };
+                prop_assert_eq!(read(&response.error(&name, &expected)), Some(response));
+            }
         }
     }
 }

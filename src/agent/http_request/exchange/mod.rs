@@ -56,8 +56,8 @@ impl End {
 /// Runs a request. `env` has the variables of its run. Dropping it hangs up.
 pub async fn exchange(clients: &Clients, job: &HttpRequest, env: &[(String, String)], sink: &mut impl Sink) -> End {
     let (end, error) = match follow(clients, job, Variables(env), sink).await {
-        Ok(response) if job.expects(response.status.as_u16()) => return End::Expected,
-        Ok(response) => (End::Unexpected, error_of(&response, job)),
+        Ok((response, _)) if job.expects(response.status.as_u16()) => return End::Expected,
+        Ok((response, became_get)) => (End::Unexpected, error_of(&response, became_get, job)),
         Err(error) => (End::NoResponse, of_failure(&format!("{error:#}"))),
     };
     // If the sink is gone, the end is all that can be told.
@@ -65,8 +65,8 @@ pub async fn exchange(clients: &Clients, job: &HttpRequest, env: &[(String, Stri
     end
 }
 
-/// Sends the request, follows its redirects, and copies the body of the last response.
-async fn follow(clients: &Clients, job: &HttpRequest, variables: Variables<'_>, sink: &mut impl Sink) -> Result<Response> {
+/// Sends the request, follows its redirects, and copies the body of the last response. Also returns whether it became a GET.
+async fn follow(clients: &Clients, job: &HttpRequest, variables: Variables<'_>, sink: &mut impl Sink) -> Result<(Response, bool)> {
     let started = Instant::now();
     let mut request = message::build(job, variables, clock::wall_now()).context("nothing was sent")?;
     request.spelling = clients.spelling(job).await;
@@ -79,6 +79,7 @@ async fn follow(clients: &Clients, job: &HttpRequest, variables: Variables<'_>, 
     let redirects = job
         .follow_redirects
         .then(|| Redirects::of(request.clone(), job.secret_headers().cloned().chain(job.sign.as_ref().map(|_| SIGNATURE.to_owned()))));
+    let first_method = request.method.clone();
     for _ in 0..=REDIRECTS_MAX {
         let sent = client.send(request.clone()).await;
         say(sink, summary(job, &request, sent.as_ref().ok(), started)).await?;
@@ -87,7 +88,7 @@ async fn follow(clients: &Clients, job: &HttpRequest, variables: Variables<'_>, 
             say(sink, "note: to follow redirects, set `http.follow_redirects`".into()).await?;
         }
         let next = redirects.as_ref().map_or(Ok(None), |redirects| redirects.next(&request, response.status, &response.headers))?;
-        let Some((next, notes)) = next else { return copy(&mut response, sink).await.map(|()| response) };
+        let Some((next, notes)) = next else { return copy(&mut response, sink).await.map(|()| (response, request.method != first_method)) };
         // As in curl, a redirect also counts if its body breaks off.
         while let Ok(Some(_)) = response.chunk().await {
             tokio::task::yield_now().await;
@@ -128,11 +129,11 @@ async fn copy(response: &mut Response, sink: &mut impl Sink) -> Result<()> {
     Ok(())
 }
 
-fn error_of(response: &Response, job: &HttpRequest) -> String {
+fn error_of(response: &Response, became_get: bool, job: &HttpRequest) -> String {
     let pause = retry_after(&response.headers, clock::wall_now()).filter(|_| job.obey_retry_after);
     let retry_after_s = pause.map(|pause| u32::try_from(pause.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX));
     let name = response.status.canonical_reason().unwrap_or_default();
-    UnexpectedStatus { status: response.status.as_u16(), retry_after_s }.error(name, &job.expect_status)
+    UnexpectedStatus { status: response.status.as_u16(), retry_after_s, became_get }.error(name, &job.expect_status)
 }
 
 async fn say(sink: &mut impl Sink, line: String) -> io::Result<()> {
