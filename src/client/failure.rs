@@ -187,7 +187,7 @@ impl Problem {
             "no_such_lock" => Some("`chrono-flow lock list` shows all locks".to_owned()),
             "target_named" | "has_children" => Some("--force deletes it anyway".to_owned()),
             "has_timers" => Some("`chrono-flow timer list JOB` shows them. --force goes on anyway".to_owned()),
-            "no_such_timer" => Some("`chrono-flow run list --job JOB --key KEY` shows whether it has run".to_owned()),
+            "no_such_timer" => Some("see `chrono-flow timer list JOB -o wide` and `chrono-flow run list --job JOB --key KEY`".to_owned()),
             "forbidden" => Some("`chrono-flow whoami` shows your rights".to_owned()),
             "no_such_path" => Some("check that --server is a Chrono-Flow server, and that it is not older than this client".to_owned()),
             _ if self.status == 503 => Some("try again later".to_owned()),

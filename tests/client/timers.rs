@@ -131,3 +131,38 @@ fn pages_ask_before_they_harm_timers() {
     admin.form("/ui/do", "do=delete&job=1&sure=yes&force=1");
     admin.get("/jobs/1").expect(404);
 }
+
+#[test]
+fn an_operator_deletes_a_waiting_delivery_by_the_id_of_its_run() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    create(&admin.shell, "shop/remind --disabled", "true");
+    let key = admin.shell.ok(&words("hook set shop/push --job shop/remind"));
+    let deliver = |()| admin.send("POST", &format!("/hooks/shop/push?key={}", key.trim()), json!({})).expect(202);
+    let [bad, good] = [(); 2].map(deliver).map(|answer| answer["run_id"].as_str().unwrap().to_owned());
+    has(&admin.shell.fails(1, &words("timer delete shop/remind shop/push")), &["`run_id`", "-o wide"]);
+    has(&admin.get("/ui/jobs/1/timers").text, &[&format!("name=\"unwanted\" value=\"{bad}\"")]);
+    admin.delete("/jobs/1/timers/ffffffff-ffff-ffff-ffff-ffffffffffff").expect(404);
+    teams.caller(&[("runner", "shop")]).delete(&format!("/jobs/1/timers/{bad}")).expect(403);
+    teams.caller(&[("operator", "shop")]).shell.ok(&["timer", "delete", "shop/remind", &bad]);
+
+    admin.shell.ok(&words("job resume shop/remind"));
+    eventually("the other has run", || keys(&admin).is_empty().then_some(()));
+    assert_eq!(admin.shell.ok(&words("run list -o name")).trim(), good);
+}
+
+#[test]
+fn pause_and_apply_say_what_they_do_to_a_hook() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    create(&admin.shell, "shop/remind", "true");
+    create(&admin.shell, "shop/step --after shop/remind", "true");
+    admin.shell.ok(&words("hook set shop/push --job shop/remind"));
+    has(&admin.shell.ok(&words("job pause shop/step")), &["timer or hook waits for it"]);
+    let apply = |rule: &str| {
+        let job = format!("{{name: shop/remind, command: 'true', parameters: {{N: {rule}}}}}");
+        admin.shell.run_with_input(&words("apply -f - --yes"), &job).err
+    };
+    assert!(!apply("x").contains("shop/push"));
+    has(&apply("{required: true}"), &["hook `shop/push` refuses its calls", "parameters.N"]);
+}

@@ -83,6 +83,9 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     // The plan comes before the progress. If the reader has closed the pipe, the changes are still made.
     let _ = screen.flush();
     carry_out(screen, &mut plan, &mut told, |steps, hear| send::turn(api, steps, command.force, hear));
+    if !told.has_lost_server {
+        timers::warn_of_broken_hooks(api, &plan.steps);
+    }
     told.finish(screen, command, has_changes)
 }
 

@@ -1,19 +1,19 @@
-//! Finds the steps of a plan that need `--force`, because timers or deliveries would be lost.
+//! Finds the steps of a plan that need `--force`, because timers or deliveries would be lost, and the hooks that it has broken.
 
 use std::collections::HashMap;
 
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
+use crate::screen::note;
 use chrono_flow_api::documents::kinds::AFTER;
 use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
+use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::{JobId, JobSpec};
 
 /// Adds the losses to the plan. Returns the refusal that each changed job would get.
 pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<JobId, Failure>, Failure> {
-    let matters = |path: &str| path.starts_with(field!(JobSpec, parameters)) || path.starts_with(AFTER);
-    let is_risky = |step: &Step| step.kind.is_job() && (step.action == Action::Delete || step.changes.iter().any(|it| matters(&it.path)));
     let queues = if plan.steps.iter().any(is_risky) { queues(api)? } else { HashMap::new() };
     let mut refusals = HashMap::new();
     for step in plan.steps.iter_mut().filter(|step| !queues.is_empty() && is_risky(step)) {
@@ -36,6 +36,22 @@ pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<
         }
     }
     Ok(refusals)
+}
+
+/// Names the hooks that refuse their calls after these steps. An older server has no hooks.
+pub fn warn_of_broken_hooks(api: &Api, steps: &[Step]) {
+    if !steps.iter().any(|step| step.action == Action::Change && is_risky(step)) {
+        return;
+    }
+    let hooks = api.get("/hooks").and_then(|list| list.read::<Vec<HookInfo>>()).unwrap_or_default();
+    for (name, problem) in hooks.into_iter().filter_map(|hook| Some((hook.name, hook.problem?))) {
+        note(format_args!("warning: hook `{name}` refuses its calls: {problem}"));
+    }
+}
+
+fn is_risky(step: &Step) -> bool {
+    let matters = |path: &str| path.starts_with(field!(JobSpec, parameters)) || path.starts_with(AFTER);
+    step.kind.is_job() && (step.action == Action::Delete || step.changes.iter().any(|it| matters(&it.path)))
 }
 
 fn queues(api: &Api) -> Result<HashMap<JobId, TimerQueueView>, Failure> {

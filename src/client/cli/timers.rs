@@ -40,7 +40,7 @@ pub enum TimerCommand {
         /// The name or id of a job.
         #[arg(value_name = "JOB")]
         job: String,
-        /// The keys of the timers.
+        /// The keys of the timers. For the delivery of a hook: the id of its run, from `timer list JOB -o wide`.
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<String>,
     },

@@ -335,7 +335,9 @@ fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outc
         }
         let next = match (job.next_fire_at, job.paused_by) {
             (Some(at), _) => format!("next run {}", screen.when(at)),
-            _ if !job.spec.is_enabled && !after.is_empty() => "its flow skips it, and then does not succeed".to_owned(),
+            _ if !job.spec.is_enabled && !after.is_empty() => {
+                "its flow skips it, and then does not succeed. The flow of a timer or hook waits for it".to_owned()
+            }
             _ if !job.spec.is_enabled => "its schedule starts no runs".to_owned(),
             (_, Some(pause)) => format!("its folder `{}` is paused", pause.folder),
             _ if !after.is_empty() => format!("it runs {}", after_in_words(after.iter().map(edge))),

@@ -54,7 +54,8 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
         TimerResult::Deleted => Ok(TimerEdited::Deleted),
         TimerResult::Repeated => Ok(TimerEdited::Repeated),
         TimerResult::Missing => {
-            Err(FlowError::new("no_such_timer", "the job has no timer with this key", "If it has ended, its run is in the history").into())
+            let advice = "For the delivery of a hook, give its `run_id`. If it has ended, its run is in the history";
+            Err(FlowError::new("no_such_timer", "the job has no timer with this key", advice).into())
         }
         TimerResult::TooLate => {
             let advice = "If it has not ended, it can be cancelled. For a further run, use another key";

@@ -9,7 +9,7 @@ use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::limits::{DELIVERY_KEPT_MS, TIMERS_BYTES_MAX, TIMERS_RESERVE_BYTES};
 use chrono_flow_model::runs::timer::past_ms;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, Outcome, Reason, RunState, Timer, TimerEdit, Trigger};
+use chrono_flow_model::{JobId, Outcome, Reason, RunId, RunState, Timer, TimerEdit, Trigger};
 
 impl TimerChange {
     /// A request for the owner's own timers, whose parameters were checked by this ledger.
@@ -102,13 +102,18 @@ impl Ledger {
         match edit {
             TimerEdit::Set { key, at, parameters } => self.set_timer(turn, change, timer(Trigger::Timer, at, key, parameters)),
             TimerEdit::Deliver { key, ids, parameters } => self.deliver(turn, timer(Trigger::Hook, change.at, key, parameters), &ids),
-            TimerEdit::Delete { key } => match self.timers.get(job, &key) {
+            TimerEdit::Delete { key } => match self.timers.get(job, &key).or_else(|| self.delivery(job, &key)) {
                 None if self.timers.memory.has_key(job, &key) => TimerResult::TooLate,
                 None => TimerResult::Missing,
                 Some(old) if !change.may_change(&old) => TimerResult::NotOwner,
                 Some(old) => self.withdraw(turn, change, &old).err().unwrap_or(TimerResult::Deleted),
             },
         }
+    }
+
+    /// The keys of deliveries need not be unique, so the id of its run names one.
+    fn delivery(&self, job: JobId, run: &str) -> Option<Timer> {
+        self.timers.of_run(job, RunId(run.parse().ok()?)).filter(|timer| timer.trigger == Trigger::Hook)
     }
 
     fn set_timer(&mut self, turn: &mut Turn, change: &TimerChange, mut new: Timer) -> TimerResult {

@@ -59,6 +59,7 @@ pub fn timers(page: &JobPage, list: &TimerList, clock: &Clock) -> Markup {
 fn row(timer: &TimerView, reader: &str, clock: &Clock) -> Markup {
     let started = timer.run_id.filter(|_| timer.state == TimerState::Started);
     let is_delivery = timer.trigger == Trigger::Hook;
+    let unwanted = timer.run_id.filter(|_| is_delivery).map_or_else(|| timer.key.clone(), |run| run.to_string());
     html! {
         tr data-key=[timer.run_id] {
             td { time { (clock.with_seconds(timer.at)) } " " span.muted { (clock.distance(timer.at)) } }
@@ -71,10 +72,10 @@ fn row(timer: &TimerView, reader: &str, clock: &Clock) -> Markup {
             td { @if is_delivery { span.muted { "A hook" } } @else { bdi { (timer.set_by) } } }
             td.say { (parameters(&timer.parameters)) }
             td.end {
-                @if !is_delivery && started.is_none() {
+                @if started.is_none() {
                     form.actions method="post" action="/ui/timers" data-needs=(if timer.set_by == reader { "runner" } else { "operator" }) {
                         input type="hidden" name="job" value=(timer.job_id);
-                        input type="hidden" name="unwanted" value=(timer.key);
+                        input type="hidden" name="unwanted" value=(unwanted);
                         button aria-label={ "Delete " (timer.key) } { "Delete…" }
                     }
                 }
