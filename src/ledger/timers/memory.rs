@@ -60,12 +60,15 @@ impl Memory {
     }
 }
 
-/// The results of recent changes. Their ids begin with an index of the log, so they are appended, and forgotten in order.
+/// Begins with an index of the log, so results are appended, and forgotten in order.
+type RequestId = (u64, u64);
+
+/// The results of recent changes.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {
-    results: Tree<(u64, u64), (UnixMs, Arc<[TimerResult]>)>,
+    results: Tree<RequestId, (UnixMs, Arc<[TimerResult]>)>,
     /// A request up to this one may have been applied, so it is refused.
-    forgotten: Option<(u64, u64)>,
+    forgotten: Option<RequestId>,
 }
 
 impl Requests {

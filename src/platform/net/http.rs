@@ -179,7 +179,7 @@ fn lost(error: &(dyn Error + 'static)) -> Failure {
     let causes = || std::iter::successors(Some(error), |error| (*error).source());
     let of_hyper = || causes().filter_map(|cause| cause.downcast_ref::<hyper::Error>());
     if of_hyper().any(hyper::Error::is_parse_too_large) {
-        return Cause::Lost.with(format!("the response has more than {RESPONSE_HEADERS_MAX} headers, or they are too large"));
+        return Cause::Lost.with(format!("the response is not valid HTTP: its headers are too large, or over {RESPONSE_HEADERS_MAX}"));
     }
     if of_hyper().any(hyper::Error::is_parse) {
         return Cause::Lost.with("the response is not valid HTTP. Check the port, and whether it needs https://");

@@ -124,7 +124,7 @@ fn a_message_names_the_local_day_the_parameters_and_the_description() {
         let date = &instant(due + offset_h * 3_600_000)[..10];
         let expected = json!([{
             "job_name": "pay", "due_at": occurrence["due_at"], "date": date, "time_zone": zone,
-            "result": "failed", "cause": "failed", "description": "Call the bank.", "not_done": [], "deadline": null,
+            "result": "failed", "cause": "failed", "description": "Call the bank.", "not_done": [], "deadline": null, "timers": null,
         }]);
         assert_eq!(message["occurrences"], expected);
         for part in [date, zone, "WHO=", "ann", "Call the bank."] {

@@ -45,13 +45,13 @@ impl Cursor {
     }
 
     /// None if nothing is selected.
-    fn of(asked: RepeatTimers, oldest: Option<UnixMs>, now: UnixMs) -> Result<Option<Cursor>, FlowError> {
+    fn of(asked: RepeatTimers, oldest: Option<UnixMs>, now: UnixMs) -> Result<Option<Cursor>, EngineError> {
         if asked.since.zip(asked.until).is_some_and(|(since, until)| since >= until) {
-            return Err(FlowError::new("invalid_value", "`until` is not after `since`", "Check both times").at("until"));
+            return Err(FlowError::new("invalid_value", "`until` is not after `since`", "Check both times").at("until").into());
         }
         let invalid = || FlowError::new("invalid_value", "the cursor is not valid", "Use `next` of the previous response").at("cursor");
         match asked.cursor {
-            Some(text) => Cursor::read(&text).map(Some).ok_or_else(invalid),
+            Some(text) => Cursor::read(&text).map(Some).ok_or_else(|| invalid().into()),
             None => Ok(asked.since.or(oldest).map(|since| Cursor {
                 after: (since, String::new()),
                 until: asked.until.unwrap_or(now + 1),
@@ -164,10 +164,10 @@ async fn next_undone(
 }
 
 /// Steps that are done don't run again, unless a final step may have undone their work.
-fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, FlowError> {
+fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
     if family.occurrences.first() != Some(root) {
-        return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", ""));
+        return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", "").into());
     }
     let attempt = |asked: RepairRequest| {
         let run = family.run(root.run_id).ok_or(Objection::StepsUnknown)?;
@@ -185,5 +185,5 @@ fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) ->
     let today = names(ledger, ledger.later_steps(root.job_id).into_iter().chain([root.job_id]));
     let repair = plan.command.filter(|_| plan.selected.iter().all(|step| today.contains(step)));
     let repair = repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
-    ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default())))
+    ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
 }
