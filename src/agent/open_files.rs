@@ -18,12 +18,12 @@ pub(crate) fn raise_limit() -> u64 {
     limit()
 }
 
-/// How many requests a process with this limit can have at once.
+/// The number of requests that a process with this limit can have at once.
 pub(crate) fn requests_max(limit: u64) -> u64 {
     (limit - FILES_RESERVED.min(limit / 3)) / FILES_PER_REQUEST
 }
 
-/// How many requests can wait beside the runs in these slots.
+/// The number of requests that can wait beside the runs in these slots.
 pub(crate) fn spared_max(limit: u64, slots: u32) -> u32 {
     requests_max(limit).saturating_sub(slots.into()).try_into().unwrap_or(u32::MAX)
 }

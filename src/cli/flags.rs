@@ -168,7 +168,7 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_SLOTS", value_name = "N")]
     pub(super) slots: Option<u32>,
 
-    /// How many HTTP requests may wait for their servers without a slot. [default: 10000, or 0 if --slots is set]
+    /// The number of HTTP requests that may wait for their servers without a slot. [default: 10000, or 0 if --slots is set]
     #[arg(long, env = "CHRONO_FLOW_REQUESTS", value_name = "N")]
     pub(super) requests: Option<u32>,
 

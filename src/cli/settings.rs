@@ -51,7 +51,7 @@ impl Flags {
         self.log_format == LogFormat::Json
     }
 
-    /// How many HTTP requests may wait without a slot. Whoever sets only `--slots` may rely on it to protect a slow server.
+    /// The number of HTTP requests that may wait without a slot. `--slots` alone may be meant to protect a slow server.
     pub fn requests_max(&self) -> u32 {
         self.requests.unwrap_or(if self.slots.is_some() { 0 } else { REQUESTS_MAX })
     }

@@ -329,6 +329,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
             action,
             past: Some(past),
             checked_at: Some(1),
+            request_keys: vec![((job, Some(1)), run)],
             overtaken: vec![job],
         }))
     };

@@ -112,6 +112,9 @@ spec:
               value: "60"
             - name: CHRONO_FLOW_SLOTS
               value: "64"
+            # HTTP requests that wait without a slot. Each needs up to 100 KiB.
+            - name: CHRONO_FLOW_REQUESTS
+              value: "1000"
           # No liveness probe: a worker exits by itself if it can't continue, and a restart would kill its commands.
           # A worker is ready when it has a session and accepts runs. An update waits for that before it replaces the next pod.
           readinessProbe:

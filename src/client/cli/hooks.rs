@@ -40,7 +40,7 @@ pub struct HookSet {
     /// The name of the job that a call starts, with its later steps.
     #[arg(long, value_name = "JOB")]
     pub job: Option<String>,
-    /// How a call proves that its sender has the key. Default: token.
+    /// The proof that the sender of a call has the key. Default: token.
     #[arg(long, value_parser = Verify::ALL.map(Verify::name), ignore_case = true)]
     pub verify: Option<String>,
     /// Fill a parameter from the payload, as in COMMIT=/after. Repeatable. A name without `=` removes it.

@@ -24,8 +24,8 @@ impl EngineState {
         self.catch_up_for(name, call).await?;
         let ledger = self.shared.current();
         // Once more, because the key may just have been replaced.
-        let (stored, Verified { ids, label }) = self.verify(&ledger, name, call)?;
-        if let Some(run) = ledger.timers().delivered(&ids) {
+        let (stored, verified) = self.verify(&ledger, name, call)?;
+        if let Some(run) = ledger.timers().delivered(&verified.ids) {
             return Ok(answer(CallResult::Repeated, run));
         }
         let parameters = match stored.hook.select(call)? {
@@ -39,7 +39,7 @@ impl EngineState {
         if !self.is_within_rate(name, rate) {
             return Err(CallResult::Limited.because(format_args!("the hook has reached its `rate_per_minute` of {rate}")));
         }
-        let delivered = self.accept_delivery(job, format!("{name} {label}").trim_end(), ids, parameters).await.map_err(refusal)?;
+        let delivered = self.accept_delivery(job, &verified.key(name), verified.ids, parameters).await.map_err(refusal)?;
         Ok(answer(if delivered.is_new { CallResult::Accepted } else { CallResult::Repeated }, delivered.run))
     }
 

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::requests::notifications::put_health;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::target_health;
+use chrono_flow_engine::release::status::stall;
 use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{self, Condition, Health};
@@ -120,7 +121,7 @@ fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(
         let rule = rules.entry(job).or_insert_with(|| ledger.packed_job(job).and_then(|job| ledger.rule_of(job)));
         let (Some(rule), Some(run)) = (rule, ledger.watched_run(id)) else { continue };
         let run = Run { flow: ledger.membership(id).cloned().map(Box::new), ..if run.id == id { seen(run) } else { run } };
-        let new = rule.out_of_time(&run, now).filter(|event| !ledger.was_told(job, *event));
+        let new = rule.out_of_time(&run, now).chain(stall(ledger, rule, &run, now)).filter(|event| !ledger.was_told(job, *event));
         found.extend(new.map(|event| (id, event, run.started_at)));
         if found.len() >= TOLD_MAX {
             break;

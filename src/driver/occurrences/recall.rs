@@ -9,7 +9,7 @@ use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, OccurrenceCommand};
-use chrono_flow_model::{Concern, JobHealth, JobId, Run, RunState, Verdict};
+use chrono_flow_model::{Concern, JobHealth, JobId, Occurrence, Run, RunState, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::RunFilter;
 
@@ -104,6 +104,9 @@ impl Reader<'_> {
                     break;
                 }
             }
+            // A worker may have brought the run of a timer already. It has lost its key and its flow, and counts in the digest.
+            let is_stray = |it: &Occurrence| it.flow_id.is_none() && (it.is_manual || self.ledger.is_step(job));
+            since_done.retain(|it| !(is_stray(it) && self.ledger.has_lost_timer(job, it.due_at)));
             let health = JobHealth::after(since_done.iter().rev());
             // At level 6, a backfill ends no trouble.
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);

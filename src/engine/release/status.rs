@@ -1,7 +1,7 @@
 //! The state of timers, as users see it.
 
 use chrono_flow_ledger::{Ledger, TimerHold};
-use chrono_flow_model::{JobId, RunId, Timer, UnixMs};
+use chrono_flow_model::{Event, JobId, Rule, Run, RunId, Timer, UnixMs};
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct TimerInfo {
@@ -35,7 +35,7 @@ pub enum TimerWait {
     Overlap,
     /// Too many runs wait for the database.
     Database,
-    /// This is the first of their runs. It waits for a worker, a lock, `needs` or `runs_max`.
+    /// This is the first of their runs, or a later step of an earlier timer. It can't start yet.
     Run(RunId),
     /// Earlier ones keep the workers busy.
     Busy,
@@ -61,11 +61,39 @@ impl TimerQueue {
             (Some(TimerHold::Pause), _) => TimerWait::Paused,
             (_, Some(run)) => TimerWait::Run(run.id),
             _ if is_full => TimerWait::Database,
-            (Some(TimerHold::Overlap), None) => TimerWait::Overlap,
+            (Some(TimerHold::Overlap), None) => waiting_step(ledger, job, now).map_or(TimerWait::Overlap, TimerWait::Run),
             (None, None) => TimerWait::Busy,
         };
         let deliveries = state.deliveries_of(job);
         let next_at = first.map(|run| run.scheduled_at).into_iter().chain(state.next_at(job)).min();
         Some(TimerQueue { job, timers: len - deliveries, deliveries, due, next_at, wait: (due > 0).then_some(wait) })
     }
+}
+
+/// A later step that keeps the flow of this root open, and can't start.
+fn waiting_step(ledger: &Ledger, root: JobId, now: UnixMs) -> Option<RunId> {
+    let mut open = ledger.later_steps(root).into_iter().flat_map(|step| ledger.open_runs_of(step));
+    open.find(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id) && ledger.is_of_timer(run.id))
+        .map(|run| run.id)
+}
+
+/// The event for an open run or flow that keeps timers waiting, where a fire would be missed. A rule with that event has its own time.
+pub fn stall(ledger: &Ledger, rule: &Rule, run: &Run, now: UnixMs) -> Option<Event> {
+    if ledger.timers().is_empty() || !rule.on.contains(&Event::Missed) {
+        return None;
+    }
+    let event = match run.started_at {
+        Some(started_at) => {
+            let has_due = ledger.timers().next_at(run.job_id).is_some_and(|at| at <= now);
+            let is_long = now.since(started_at) > rule.long_running_after_ms;
+            (has_due && is_long && ledger.timer_hold(run.job_id, now) == Some(TimerHold::Overlap)).then_some(Event::LongRunning)
+        }
+        None => {
+            let open = ledger.open_run(run.id).filter(|open| open.assigned.is_none() && ledger.outlasts_pause(open.id))?;
+            let spec = ledger.job(open.job)?.spec;
+            let limit_s = if ledger.is_gated(open) { spec.wait_max_s.max(spec.start_deadline_s) } else { spec.start_deadline_s };
+            (now.since(open.start_at) > i64::from(limit_s) * 1_000 && !ledger.is_held_by_pause(open, now)).then_some(Event::Late)
+        }
+    };
+    event.filter(|event| !rule.on.contains(event))
 }

@@ -8,7 +8,7 @@ use crate::groups::GroupId;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun, RequestResult};
 use chrono_flow_model::level::{OCCURRENCES, REQUESTS};
-use chrono_flow_model::runs::response::{FINAL_NOTE, UnexpectedStatus};
+use chrono_flow_model::runs::response::{FINAL_NOTE, UnexpectedStatus, key_after};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Backfill, Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
@@ -248,7 +248,11 @@ impl Ledger {
 
     /// The idempotency key of an open run, if it is not its own id (PROTOCOL D2).
     pub fn idempotency_key(&self, run: RunId) -> Option<RunId> {
-        self.work.idempotency_keys.get(&run).copied()
+        self.work.idempotency_keys.get(&run).copied().or_else(|| {
+            let place = self.membership(run)?;
+            let open = self.open.get(&run).filter(|open| open.trigger != Trigger::Retry)?;
+            self.flows.rounds.get(&place.id)?.request_keys.get(&(open.job, place.part)).copied()
+        })
     }
 
     /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
@@ -274,9 +278,7 @@ impl Ledger {
             }
             let asked_s = response.and_then(|it| it.retry_after_s).filter(|_| request.obey_retry_after).unwrap_or(0);
             wait_ms = wait_ms.max(i64::from(asked_s.min(spec.retry.max_backoff_s)) * 1_000);
-            // Servers store a definite failure under its key, and would only repeat it.
-            let earlier = self.idempotency_key(run.id);
-            key = response.is_none_or(|it| it.leaves_doubt(earlier.is_some())).then(|| earlier.unwrap_or(run.id));
+            key = key_after(run.id, self.idempotency_key(run.id), response);
         }
         // A snapshot can contain any number.
         let attempt = run.attempt.saturating_add(1);

@@ -123,6 +123,15 @@ impl Ledger {
         self.rule_of(self.jobs.get(&job)?)
     }
 
+    /// A timer that waits is never missed. So `missed` also stands for the two events that report it (PROTOCOL M4).
+    pub(super) fn rule_for_open(&self, job: JobId) -> Option<Rule> {
+        let mut rule = self.rule_for(job)?;
+        if rule.on.contains(&Event::Missed) && self.with_ancestors([job]).iter().any(|job| self.timers.len_of(*job) > 0) {
+            rule.on.extend([Event::Late, Event::LongRunning]);
+        }
+        Some(rule)
+    }
+
     /// Removes the names that reach no target for this job. If that leaves none, the next rule applies, so that the job is not silenced.
     fn keep_reached(&self, notify: &mut Notify, job: &str) {
         if let Some(to) = notify.to.as_mut().filter(|to| !to.is_empty()) {
@@ -181,7 +190,7 @@ impl Ledger {
         if started_at.is_some() {
             (run.started_at, run.state) = (started_at, RunState::Running);
         }
-        let Some(rule) = self.rule_for(run.job_id) else { return };
+        let Some(rule) = self.rule_for_open(run.job_id) else { return };
         if self.level() >= OCCURRENCES {
             return Alarms(self).tell_slow(at, id, run, event, rule);
         }

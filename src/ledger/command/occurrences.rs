@@ -112,6 +112,8 @@ pub struct Repair {
     pub checked_at: Option<u64>,
     /// The steps that have a later occurrence in the history that is done. A root stands for all, unless it is a step itself.
     pub overtaken: Vec<JobId>,
+    /// The idempotency keys that the requests of a timer keep, by job and shard.
+    pub request_keys: Vec<((JobId, Option<u32>), RunId)>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

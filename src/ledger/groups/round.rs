@@ -29,6 +29,8 @@ pub(crate) struct Round {
     pub is_recalled: bool,
     /// Orders the repairs of timers. 0 for all other rounds, which begin only when `overlap` lets them.
     pub turn: u64,
+    /// See `Repair`.
+    pub request_keys: BTreeMap<(JobId, Option<u32>), RunId>,
     pub finals: Finals,
     /// Somebody has asked to cancel it. Only set in a flow with final steps.
     pub is_cancelled: bool,

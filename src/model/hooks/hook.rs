@@ -23,7 +23,7 @@ pub struct Hook {
     /// The name of the job that a call starts, with its later steps.
     #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX), extend("format" = "name"))]
     pub job: String,
-    /// How a call proves that its sender has the key.
+    /// The proof that the sender of a call has the key.
     #[serde(default)]
     pub verify: Verify,
     /// For each parameter, the JSON pointer to its value in the payload, such as `/repository/name`.

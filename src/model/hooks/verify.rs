@@ -17,7 +17,7 @@ const TOLERANCE_S: u64 = 300;
 const LABEL_CHARS_MAX: usize = 100;
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// How a call proves that its sender has the key.
+/// The proof that the sender of a call has the key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum Verify {
@@ -36,8 +36,20 @@ pub enum Verify {
 pub struct Verified {
     /// Two calls with a common id are the same delivery. The ledger keeps them, so they are a format.
     pub ids: Vec<[u8; 16]>,
-    /// The sender's id, for people. It may be empty.
+    /// The sender's id, without blanks. It may be empty.
     pub label: String,
+}
+
+impl Verified {
+    /// The key of its delivery and its runs.
+    pub fn key(&self, hook: &str) -> String {
+        format!("{hook} {}", self.label).trim_end().to_owned()
+    }
+
+    /// The sender's id, from such a key. The database has no other record of it.
+    pub fn id_in_key(key: &str) -> Option<[u8; 16]> {
+        key.rsplit_once(' ').map(|(hook, label)| id_of(hook, label))
+    }
 }
 
 /// Hexadecimal digits are valid base64, so the key suits every kind of hook, and needs no escapes in a URL.
@@ -73,7 +85,8 @@ impl Verify {
             Verify::Gitlab => call.header(IDEMPOTENCY_KEY).or(call.header(signature::ID)),
             Verify::Standard => standard_header(call, signature::ID).ok(),
         };
-        let mut ids = Vec::from_iter(id.map(|id| hash(&[hook, "id"], id.as_bytes())));
+        let label = id.map(label_of);
+        let mut ids = Vec::from_iter(label.iter().map(|label| id_of(hook, label)));
         match (self, call.header("x-gitlab-event-uuid")) {
             // GitHub does not sign its id, so a listener could send the body again with another one.
             (Verify::Github, _) => ids.push(hash(&[hook, "body"], &call.body)),
@@ -81,7 +94,7 @@ impl Verify {
             (Verify::Gitlab, Some(event)) if id.is_none() => ids.push(hash(&[hook, "event", event], &call.body)),
             _ => {}
         }
-        Ok(Verified { ids, label: id.unwrap_or_default().chars().filter(char::is_ascii_graphic).take(LABEL_CHARS_MAX).collect() })
+        Ok(Verified { ids, label: label.unwrap_or_default() })
     }
 
     fn authenticate(self, key: &str, call: &Call, now: UnixMs) -> Result<(), String> {
@@ -134,6 +147,16 @@ fn standard_header<'a>(call: &'a Call, name: &str) -> Result<&'a str, String> {
 
 fn required<'a>(call: &'a Call, name: &str) -> Result<&'a str, String> {
     call.header(name).ok_or_else(|| format!("it lacks the header `{name}`"))
+}
+
+/// A long or unusual id gets a hash, so that different ids have different labels.
+fn label_of(id: &str) -> String {
+    let plain = String::from_iter(id.chars().filter(char::is_ascii_graphic).take(LABEL_CHARS_MAX));
+    if plain == id { plain } else { format!("{plain:.60}~{}", hex::encode(hash(&[], id.as_bytes()))) }
+}
+
+fn id_of(hook: &str, label: &str) -> [u8; 16] {
+    hash(&[hook, "id"], label.as_bytes())
 }
 
 fn hash(scope: &[&str], content: &[u8]) -> [u8; 16] {

@@ -4,7 +4,7 @@
 //! format: the ledger reads it, and workers of release 3 write it too. The server contributes only numbers to it.
 
 use super::ending::{REQUEST_MARK, of_request};
-use crate::{Outcome, RunState};
+use crate::{Outcome, RunId, RunState};
 
 const REDIRECTED: &str = "after a redirect, ";
 const PAUSE_OPEN: &str = "Retry-After: ";
@@ -34,7 +34,11 @@ impl UnexpectedStatus {
 
     /// None if the run has ended in another way.
     pub fn of(outcome: &Outcome) -> Option<UnexpectedStatus> {
-        let error = outcome.error.as_deref().filter(|_| outcome.state == RunState::Failed)?;
+        UnexpectedStatus::of_end(outcome.state, outcome.error.as_deref())
+    }
+
+    pub fn of_end(state: RunState, error: Option<&str>) -> Option<UnexpectedStatus> {
+        let error = error.filter(|_| state == RunState::Failed)?;
         let (status, rest) = error.strip_prefix(REQUEST_MARK)?.split_once(' ')?;
         let pause = || rest.split_once(PAUSE_OPEN)?.1.split_once(PAUSE_CLOSE)?.0.parse().ok();
         Some(UnexpectedStatus { status: status.parse().ok()?, retry_after_s: pause(), became_get: rest.contains(REDIRECTED) })
@@ -51,6 +55,12 @@ impl UnexpectedStatus {
             _ => false,
         }
     }
+}
+
+/// The idempotency key for the try after a run without success, which had `kept` one or used its id. None: it needs a new one, because
+/// servers store a definite failure under its key, and would only repeat it.
+pub fn key_after(run: RunId, kept: Option<RunId>, response: Option<UnexpectedStatus>) -> Option<RunId> {
+    response.is_none_or(|it| it.leaves_doubt(kept.is_some())).then(|| kept.unwrap_or(run))
 }
 
 #[cfg(test)]

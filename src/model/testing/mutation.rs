@@ -210,6 +210,8 @@ pub enum Mutation {
     DeadlineIgnoresOpen,
     /// PROTOCOL K6: judging a deadline does not move it to the next day.
     DeadlineStays,
+    /// PROTOCOL K7: the success of one timer ends the alarm about others.
+    AnyTimerRecovers,
     /// PROTOCOL L1: the labels that a worker gives itself count for a policy.
     TrustsOwnLabels,
     /// PROTOCOL L2: the parts of a fan-out don't count for `runs_max`.
@@ -236,6 +238,8 @@ pub enum Mutation {
     TimersNotCounted,
     /// PROTOCOL M7: a job with timers is deleted without `force`.
     DeletesJobWithTimers,
+    /// PROTOCOL F9: a new ledger starts the timers that the lost one may have started.
+    RunsLostTimers,
 }
 
 /// Whether this bug is turned on.

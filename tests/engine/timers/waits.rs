@@ -1,10 +1,10 @@
 //! Nothing drops an accepted timer, and a backlog harms nobody.
 
 use chrono_flow_engine::gate::wait_of;
-use chrono_flow_engine::release::status::{TimerQueue, TimerWait};
+use chrono_flow_engine::release::status::{TimerQueue, TimerWait, stall};
 use chrono_flow_ledger::{Assign, Command, Forgive, Reply, Request};
 use chrono_flow_model::settings::{FOLDER, LOCK, POLICY, RESTORED};
-use chrono_flow_model::{JobId, RunState, Trigger, WaitKind};
+use chrono_flow_model::{Event, JobId, Run, RunState, Trigger, WaitKind};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -229,4 +229,34 @@ fn the_fan_outs_of_a_frequent_schedule_starve_no_timer() {
         let done = world.history.values().filter(|run| run.trigger == Trigger::Timer && run.state == RunState::Succeeded);
         assert_eq!(done.count(), 2, "{overlap}: {:#?}", world.diary);
     }
+}
+
+fn stalls(world: &World, job: JobId, has_started: bool, after_ms: i64) -> Option<Event> {
+    let ledger = &world.ledger;
+    let rule = ledger.rule_of(ledger.packed_job(job).unwrap()).unwrap();
+    let run = ledger.watched_run(ledger.open_runs_of(job).next().unwrap().id).unwrap();
+    stall(ledger, &rule, &Run { started_at: has_started.then_some(world.now), ..run }, world.now + after_ms)
+}
+
+#[test]
+fn a_run_that_holds_up_timers_for_an_hour_is_reported() {
+    for (overlap, on, event) in [("skip", "missed", Some(Event::LongRunning)), ("skip", "failure", None), ("allow", "missed", None)] {
+        let mut world = world();
+        let spec = json!({"name": "a", "overlap": overlap, "notify": {"to": ["ops"], "on": [on]}});
+        let job = add(&mut world, spec, Habit { lasts_ms: 9 * HOUR_MS, succeeds: true });
+        three(&mut world, job);
+        world.run_to(DAY + 10_000);
+        assert_eq!([HOUR_MS, HOUR_MS + 1].map(|ms| stalls(&world, job, true, ms)), [None, event]);
+    }
+}
+
+#[test]
+fn a_paused_step_is_named_as_the_cause_and_raises_no_alarm() {
+    let mut world = world();
+    let root = add(&mut world, json!({"name": "a", "overlap": "skip"}), GOOD);
+    let step = add(&mut world, json!({"name": "b", "after": ["a"], "is_enabled": false, "notify": {"to": ["ops"]}}), GOOD);
+    three(&mut world, root);
+    world.run_to(DAY + 10_000);
+    assert_eq!(backlog(&world, root), (2, Some(TimerWait::Run(world.ledger.open_runs_of(step).next().unwrap().id))));
+    assert_eq!(stalls(&world, step, false, 9 * HOUR_MS), None);
 }

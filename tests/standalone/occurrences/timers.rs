@@ -8,6 +8,8 @@ use super::site::{DAY_MS, Site, assert_has};
 use crate::api::instant;
 use crate::backups::{count, database};
 use crate::caller::text;
+use crate::inbox::Inbox;
+use crate::inbox::Manner::{self, Answers};
 use crate::server::{eventually, now_ms, wait_until_ms};
 
 const MAIL: &str = "{name: mail, overlap: allow, parameters: {WHO: nobody}, notify: {to: [ops]}}";
@@ -19,6 +21,10 @@ fn set(site: &Site, job: &str, at: i64, keys: &[impl AsRef<str>]) {
     let timers = keys.iter().map(|key| json!({"key": key.as_ref(), "at": instant(at), "parameters": {"WHO": key.as_ref()}}));
     let answer = site.admin.send(&format!("POST {}/timers", site.path(job)), json!({"set": Vec::from_iter(timers)}), 200);
     assert!(answer["set"].as_array().unwrap().iter().all(|it| it["error"].is_null()), "{answer}");
+}
+
+fn set_plain(site: &Site, job: &str, key: &str) -> Value {
+    site.admin.send(&format!("PUT {}/timers/{key}", site.path(job)), json!({"at": instant(now_ms())}), 201)
 }
 
 #[track_caller]
@@ -180,6 +186,70 @@ fn a_new_ledger_has_the_timers_and_runs_none_twice() {
     site.hears("ops", &["bill recovery"]);
     assert_eq!(sorted(site.notes("mail")), ["ended", "root", "step"]);
     site.has_metric("mail", "failures", 0);
+    site.has_metric("bill", "failures", 0);
+}
+
+#[test]
+fn a_delivery_starts_one_run_across_a_lost_ledger_and_a_restore() {
+    for lose in [Site::lose_ledger, Site::restore] {
+        let mut site = Site::new(MAIL);
+        let hook = site.admin.send("PUT /hooks/push", json!({"job": "mail"}), 201);
+        let call = |site: &Site, id: &str| {
+            let response = site.admin.0.call("POST", &format!("/hooks/push?key={}", text(&hook["key"])), &[("Idempotency-Key", id)], None);
+            (response.status, serde_json::from_str::<Value>(&response.text).unwrap()["run_id"].clone())
+        };
+        let long = "a b".repeat(60);
+        let mut accepted = Vec::from(["ended", &long].map(|id| (id, call(&site, id).1)));
+        eventually("both end", || waiting(&site, "mail").is_empty().then_some(()));
+        site.patch("mail", json!({"is_enabled": false}));
+        accepted.push(("waits", call(&site, "waits").1));
+
+        lose(&mut site);
+        for (id, run) in accepted {
+            assert_eq!(call(&site, id), (200, run), "{id}");
+        }
+        assert_eq!(call(&site, &format!("{long}c")).0, 202);
+    }
+}
+
+#[test]
+fn a_timer_without_a_worker_is_reported_by_the_default_rule() {
+    let site = Site::new(MAIL);
+    site.patch("mail", json!({"worker_selector": {"site": "mars"}, "start_deadline_s": 1}));
+    set(&site, "mail", now_ms(), &["ann", "bob"]);
+    assert_has(&site.hears("ops", &["mail late"])["text"], "ann");
+    site.patch("mail", json!({"worker_selector": null}));
+    site.hears("ops", &["mail recovery"]);
+    ends(&site, "mail", "bob", "done");
+}
+
+#[test]
+fn the_repeat_of_a_timer_keeps_the_key_of_a_request_that_may_have_worked() {
+    let site = Site::new(MAIL);
+    let inbox = Inbox::new(Manner::InTurn(&[Answers(503), Answers(429), Answers(500), Answers(504), Answers(200)]));
+    site.admin.0.create(json!({"name": "charge", "http": {"url": inbox.url()}}));
+    set_plain(&site, "charge", "order");
+    for _ in 0..4 {
+        ends(&site, "charge", "order", "failed");
+        assert_eq!(site.client().json("timer repeat charge")["repeated"], 1);
+    }
+    site.client().ok(&format!("run repeat {}", text(&ends(&site, "charge", "order", "done")["run_id"])));
+    ends(&site, "charge", "order", "done");
+    let keys = Vec::from_iter(inbox.letters().iter().map(|letter| letter.header("idempotency-key").to_owned()));
+    assert_eq!(Vec::from_iter(keys.iter().filter_map(|key| keys.iter().position(|first| first == key))), [0, 0, 0, 3, 3, 5]);
+}
+
+#[test]
+fn the_repeat_of_an_unknown_timer_has_the_key_that_the_original_would_have_sent() {
+    let mut site = Site::new(MAIL);
+    let inbox = Inbox::new(Answers(200));
+    site.admin.0.create(json!({"name": "charge", "is_enabled": false, "http": {"url": inbox.url()}, "notify": {"to": ["ops"]}}));
+    let timer = set_plain(&site, "charge", "order");
+    site.restore();
+    site.hears("ops", &["charge missed"]);
+    site.client().ok("timer repeat charge");
+    ends(&site, "charge", "order", "done");
+    assert_eq!(Vec::from_iter(inbox.letters().iter().map(|letter| letter.header("idempotency-key"))), [text(&timer["run_id"])]);
 }
 
 #[test]

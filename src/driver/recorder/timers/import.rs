@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crate::hooks::binding;
 use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
 use chrono_flow_ledger::{Command, Ledger, Reply, TimerCommand};
+use chrono_flow_model::limits::DELIVERY_KEPT_MS;
 use chrono_flow_model::runs::timer::past_ms;
-use chrono_flow_model::{Cause, Outcome, Reason, Run, RunState, Timer, TimerName, Trigger, UnixMs};
+use chrono_flow_model::{Cause, JobId, Outcome, Reason, Run, RunState, Timer, TimerName, Trigger, UnixMs};
 use chrono_flow_store::{RecordBatch, RunCursor, RunFilter, RunRecord, Step};
 
 use super::batches::next_batch;
@@ -31,21 +33,32 @@ pub async fn read(inner: &EngineState) -> anyhow::Result<()> {
     if left_out > 0 {
         log::error!("{left_out} timers in the database are left out, because their rows can't be read, or their jobs are missing");
     }
-    if inner.volatile.database.note(inner.store.has_keys().await)? { remember_ended(inner).await } else { Ok(()) }
+    if inner.volatile.database.note(inner.store.has_keys().await)? {
+        remember_ended(inner, Trigger::Timer, None, past_ms()).await?;
+        for job in jobs_of_hooks(&inner.shared.ledger()) {
+            remember_ended(inner, Trigger::Hook, Some(job), DELIVERY_KEPT_MS).await?;
+        }
+    }
+    Ok(())
 }
 
-/// A sender may still repeat its request for a timer that has just run (PROTOCOL M3).
-async fn remember_ended(inner: &EngineState) -> anyhow::Result<()> {
-    let filter = RunFilter { since: Some(inner.clock.wall() - past_ms() - inner.settings.skew_ms_max), ..RunFilter::default() };
+fn jobs_of_hooks(ledger: &Ledger) -> BTreeSet<JobId> {
+    binding::names(ledger).filter_map(|name| binding::info(ledger, name)?.job_id).collect()
+}
+
+/// A sender may still repeat its request for a timer or a delivery that has run (PROTOCOL M3).
+async fn remember_ended(inner: &EngineState, trigger: Trigger, job: Option<JobId>, kept_ms: i64) -> anyhow::Result<()> {
+    let filter = RunFilter { job, since: Some(inner.clock.wall() - kept_ms - inner.settings.skew_ms_max), ..RunFilter::default() };
     let mut after = None;
     loop {
         let mut runs = inner.volatile.database.note(inner.store.runs(&filter, after, ROWS_MAX).await)?;
         let Some(last) = runs.last() else { return Ok(()) };
         after = Some(RunCursor::of(last));
         // A timer that was deleted can be set again.
-        runs.retain(|run| run.trigger == Trigger::Timer && (run.state != RunState::Skipped || run.reason == Some(Reason::Unknown)));
-        let timer = |Run { job_id: job, scheduled_at: at, trigger, key, parameters, .. }| {
-            Some(Timer { job, at, number: 0, trigger, key: key?, owner: String::new(), parameters })
+        let is_deleted = |run: &Run| trigger == Trigger::Timer && run.state == RunState::Skipped && run.reason != Some(Reason::Unknown);
+        runs.retain(|run| run.trigger == trigger && !is_deleted(run));
+        let timer = |Run { id, job_id: job, scheduled_at: at, trigger, key, parameters, .. }| {
+            Some(Timer { job, at, number: Timer::place_of(job, id).1, trigger, key: key?, owner: String::new(), parameters })
         };
         let mut ended = Vec::from_iter(runs.into_iter().filter_map(timer)).into_iter();
         while let Some(spent) = next_batch(&mut ended) {

@@ -22,7 +22,7 @@ const BATCH_BYTES_MAX: usize = 256 * 1024;
 const BATCHES_MAX: usize = 16;
 /// Changes collect for this long, because each transaction costs an fsync, and an entry in every log.
 const GATHER: Duration = Duration::from_millis(200);
-/// How often an idle lane checks that the database has not lost commits.
+/// An idle lane checks at this interval that the database has not lost commits.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_secs(1);
 

@@ -209,7 +209,16 @@ impl EngineState {
         if reader.ledger.level() < OCCURRENCES {
             return Ok(Command::Flow(FlowCommand::Resume { at, request, flow: flow.id, from }));
         }
-        let repair = Repair { at, request, flow: flow.id, action: RepairAction::Resume { from }, past: None, checked_at: None, overtaken };
+        let repair = Repair {
+            at,
+            request,
+            flow: flow.id,
+            action: RepairAction::Resume { from },
+            past: None,
+            checked_at: None,
+            overtaken,
+            request_keys: Vec::new(),
+        };
         Ok(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))))
     }
 }

@@ -14,7 +14,7 @@ use chrono_flow_model::{JobId, JobSpec, RunId, TimerEdit, UnixMs, Values};
 
 use parameter_edit::ParameterEdit;
 
-/// How often a request is checked anew because its job has changed meanwhile.
+/// The most checks of one request. Each change of its job needs a new one.
 const TRIES: usize = 10;
 
 type Results = Vec<Result<TimerEdited, EngineError>>;

@@ -169,6 +169,7 @@ impl Planner<'_> {
                 past,
                 checked_at: Some(self.ledger.applied()),
                 overtaken: Vec::new(),
+                request_keys: super::request_keys::kept(self.ledger, &self.family.runs),
             }),
         })
     }

@@ -41,7 +41,7 @@ impl Ledger {
                 return super::occurrences::repair(
                     self,
                     turn,
-                    Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new() },
+                    Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new(), request_keys: Vec::new() },
                 );
             }
             FlowCommand::Succeeded { job, at } => self.note_success(turn, job, at),

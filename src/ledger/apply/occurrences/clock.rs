@@ -32,7 +32,7 @@ impl Alarms<'_> {
 /// The rule of a job, if its reminder is due.
 fn reminding_rule(ledger: &Ledger, job: JobId, now: UnixMs) -> Option<Rule> {
     let silent_ms = now.since(ledger.work.alarms.get(&job)?.told_at);
-    ledger.rule_for(job).filter(|rule| rule.remind_after_ms.is_some_and(|after_ms| silent_ms >= after_ms))
+    ledger.rule_for_open(job).filter(|rule| rule.remind_after_ms.is_some_and(|after_ms| silent_ms >= after_ms))
 }
 
 pub(super) fn remind(ledger: &mut Ledger, at: UnixMs, job: JobId) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::command::{PastTimer, Reply, Request};
 use crate::occurrences::{Digest, Remark, Report, is_slow};
 use crate::state::{Ledger, RequestResult};
+use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Concern, Event, JobHealth, JobId, Rule, TargetKind, TimerName, Undone, UnixMs};
 
 use super::alarms::Alarms;
@@ -72,7 +73,7 @@ pub(super) fn judge(ledger: &mut Ledger, work: &Work, key: Arc<str>) {
         if digest.root != job {
             digest.root = work.root;
         }
-    } else if ledger.undone_timers(job).is_none() {
+    } else if ledger.undone_timers(job).is_none() || mutation::is(Mutation::AnyTimerRecovers) {
         succeed(ledger, work);
     }
 }

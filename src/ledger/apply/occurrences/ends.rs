@@ -120,10 +120,8 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     let is_manual = is_by_hand && backfill.is_none();
     let has_steps = ledger.had_steps_at(job, due);
     let key = ledger.key_of(source).map(Arc::from).or_else(|| undone_key(ledger, &row));
-    let lost = &ledger.work.lost_timers;
-    let may_be_timer = key.is_none() && !lost.is_empty() && backfill.is_none() && !ledger.is_of_schedule(&row);
     // The history has its key, and the digest is counted from there. No repeat of the timer could end a trouble of the schedule.
-    if may_be_timer && [job, ledger.root_of(job)].iter().any(|job| lost.contains_key(&(*job, due))) {
+    if key.is_none() && backfill.is_none() && ledger.has_lost_timer(job, due) && !ledger.is_of_schedule(&row) {
         return;
     }
     let work = Work {

@@ -161,9 +161,11 @@ impl Ledger {
             return limit;
         }
         let delivery = self.add_timer(turn, delivery);
-        for id in ids {
-            self.timers.remember(delivery.job, Mark::of_delivery(*id), Trace::Delivery(delivery.run_id()), delivery.at + DELIVERY_KEPT_MS);
-        }
+        ids.iter().for_each(|id| self.remember_delivery(&delivery, *id));
         TimerResult::Created
+    }
+
+    pub(super) fn remember_delivery(&mut self, delivery: &Timer, id: [u8; 16]) {
+        self.timers.remember(delivery.job, Mark::of_delivery(id), Trace::Delivery(delivery.run_id()), delivery.at + DELIVERY_KEPT_MS);
     }
 }

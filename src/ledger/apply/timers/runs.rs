@@ -54,7 +54,8 @@ impl Ledger {
     }
 
     /// Whether a pause makes this run wait. It does not hold the repair of a timer, because a person has asked for that.
-    pub(crate) fn outlasts_pause(&self, run: RunId) -> bool {
+    #[doc(hidden)]
+    pub fn outlasts_pause(&self, run: RunId) -> bool {
         self.head_of(run).is_some()
     }
 

@@ -141,11 +141,15 @@ fn encoding_of_body(request: &HttpRequest, body: &str) -> Result<Encoding, Unfit
         return Ok(Encoding::Percent);
     }
     // In valid JSON, a `$` can only stand in a string, and never within an escape.
-    if (media_type.contains("json") || !request.has_header("content-type")) && serde_json::from_str::<IgnoredAny>(body).is_ok() {
-        return Ok(Encoding::JsonString);
+    let may_be_json = media_type.contains("json") || !request.has_header("content-type");
+    let mut found = "`${` outside of JSON strings and form values".to_owned();
+    match serde_json::from_str::<IgnoredAny>(body) {
+        Ok(_) if may_be_json => return Ok(Encoding::JsonString),
+        Err(error) if may_be_json && body.trim_start().starts_with(['{', '[']) => found = format!("`${{` in invalid JSON ({error})"),
+        _ => {}
     }
     let allowed = format!(r#"valid JSON such as {{"id": "${{ID}}"}}, or `id=${{ID}}` with the `Content-Type` {FORM}"#);
-    Err(refuse(BODY, "`${` outside of JSON strings and form values", &allowed))
+    Err(refuse(BODY, &found, &allowed))
 }
 
 fn names_in(text: &str) -> impl Iterator<Item = &str> {
