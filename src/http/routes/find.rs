@@ -68,6 +68,13 @@ fn no_route(path: &str) -> Problem {
 
 /// The values for the braces in the pattern. None if the path does not match.
 fn matched<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
+    // Each request tries many patterns, and nearly all differ at one of their ends.
+    let agree = |(expected, found): (u8, u8)| expected == found;
+    let heads = pattern.bytes().take_while(|byte| *byte != b'{').zip(path.bytes());
+    let tails = pattern.bytes().rev().take_while(|byte| *byte != b'}').zip(path.bytes().rev());
+    if !heads.chain(tails).all(agree) {
+        return None;
+    }
     let mut values = Vec::new();
     let takes_rest = WITH_SLASHES.iter().any(|value| pattern.ends_with(value));
     let mut segments = path.splitn(if takes_rest { pattern.split('/').count() } else { usize::MAX }, '/');

@@ -20,7 +20,6 @@ pub(crate) struct Tree<K, V> {
 }
 
 /// Only the root may be empty.
-#[derive(Clone)]
 enum Node<K, V> {
     Leaf(Vec<(K, V)>),
     /// A child has the keys from its own key up to that of the next child. The first child also has all lower ones.
@@ -29,6 +28,20 @@ enum Node<K, V> {
 }
 
 type Child<K, V> = (K, Arc<Node<K, V>>);
+
+/// A node is copied only for a change. With room in it, an insertion does not copy a leaf a second time.
+impl<K: Clone, V: Clone> Clone for Node<K, V> {
+    fn clone(&self) -> Self {
+        match self {
+            Node::Leaf(items) => {
+                let mut copy = Vec::with_capacity(WIDTH);
+                copy.extend_from_slice(items);
+                Node::Leaf(copy)
+            }
+            Node::Branch(children, last) => Node::Branch(children.clone(), *last),
+        }
+    }
+}
 
 impl<K: Ord + Copy, V: Clone> Tree<K, V> {
     pub fn len(&self) -> usize {

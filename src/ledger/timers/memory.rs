@@ -53,6 +53,12 @@ impl Memory {
         self.traces.get(&mark).copied()
     }
 
+    /// The trace of an ended timer. It expires after its time, so a later time needs no hash.
+    pub fn of_timer(&self, job: JobId, key: &str, at: UnixMs) -> Option<Trace> {
+        self.by_expiry.last().filter(|((until, _), _)| at <= *until)?;
+        self.get(Mark::of_timer(job, key, at))
+    }
+
     /// Whether a timer with this key has ended, whatever its time was.
     pub fn has_key(&self, job: JobId, key: &str) -> bool {
         let Mark(hash, _) = Mark::of_timer(job, key, UnixMs(0));

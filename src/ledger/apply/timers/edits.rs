@@ -119,7 +119,7 @@ impl Ledger {
     fn set_timer(&mut self, turn: &mut Turn, change: &TimerChange, mut new: Timer) -> TimerResult {
         let job = new.job;
         // This comes first, so that a late repetition does not replace the next timer with its key.
-        let ended = self.timers.memory.get(Mark::of_timer(job, &new.key, new.at));
+        let ended = self.timers.memory.of_timer(job, &new.key, new.at);
         if let Some(trace) = ended.filter(|_| !mutation::is(Mutation::ForgetsEndedTimers)) {
             return if trace == Trace::of_timer(job, &new.parameters) { TimerResult::Repeated } else { TimerResult::TooLate };
         }
