@@ -188,7 +188,7 @@ impl JobHealth {
             // A repair that leaves the work out does not end its failure.
             Ok(place) if self.undone[place].verdict.concern() == Concern::Failure && new.verdict.concern() != Concern::Failure => {}
             Ok(place) => self.undone[place] = Undone { times: self.undone[place].times, ..new },
-            Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => {}
+            Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => self.fail_among_earlier(new),
             Err(place) => self.undone.insert(place, new),
         }
         // Entries that stand for no due time must not push out those that do. The newest one keeps the trouble.
@@ -196,6 +196,14 @@ impl JobHealth {
         self.undone.retain(|it| it.times.count > 0 || Some(it.times) == newest);
         if self.undone.len() > KEPT_MAX {
             self.drop_oldest();
+        }
+    }
+
+    /// A slow run can fail after many later times were missed. That must count, even if a repair then counts twice.
+    fn fail_among_earlier(&mut self, new: Undone) {
+        let may_be_new = self.earlier.is_some_and(|earlier| u64::from(self.earlier_failures) < earlier.count);
+        if may_be_new && new.verdict.concern() == Concern::Failure && Some(new.times.last) > self.done {
+            self.earlier_failures = self.earlier_failures.saturating_add(1);
         }
     }
 
