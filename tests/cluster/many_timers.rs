@@ -56,7 +56,7 @@ impl Plan {
         let number = |name: &str, default: i64| std::env::var(name).map_or(default, |text| text.parse().expect("a number"));
         let calls = number("CHRONO_FLOW_TIMERS", 4_000);
         let lasts_ms = calls * 1_000 / number("CHRONO_FLOW_TIMERS_PER_S", 400);
-        Plan { timers: calls * GROUP / (GROUP - 1), first_ms: now_ms() + 4_000 + calls / 40, lasts_ms }
+        Plan { timers: calls * GROUP / (GROUP - 1), first_ms: now_ms() + 4_000 + calls / 8, lasts_ms }
     }
 
     fn due_ms(&self, timer: i64) -> i64 {

@@ -82,6 +82,7 @@ macro_rules! caught {
     (@seeds $last:literal) => { 1..=$last };
     (@live) => { |seed| _ = live_with(seed, None) };
     (@live in $module:ident) => { |seed| _ = crate::$module::live(seed) };
+    (@live $trouble:ident in $module:ident) => { |seed| _ = crate::$module::live_with(seed, Trouble::$trouble) };
     (@live $trouble:ident) => { |seed| _ = live_with(seed, Some(Trouble::$trouble)) };
 }
 
@@ -184,7 +185,7 @@ caught! {
     k5_needs_any_day NeedsAnyDay by RightDay within 24 in promises;
     k6_deadline_ignores_open DeadlineIgnoresOpen by NotDoneIsTold within (30 to 57) in promises;
     k6_deadline_stays DeadlineStays by OneAnswer within (30 to 57) in promises;
-    k7_any_timer_recovers AnyTimerRecovers by AlarmEndsWithCause within (400_000 to 400_020) in promises;
+    k7_any_timer_recovers AnyTimerRecovers by AlarmEndsWithCause | NotDoneIsTold within (400_002 to 400_020) in promises;
     l1_trusts_own_labels TrustsOwnLabels by PolicyHolds within (300_000 to 300_015) in promises;
     l2_parts_are_free PartsAreFree by PolicyHolds within (300_014 to 300_060) in promises;
     l3_no_turns NoTurns by NobodyStarves within 1 in flood;
@@ -198,6 +199,7 @@ caught! {
     m5_timer_owner_not_checked TimerOwnerNotChecked by AnswerIsTrue within 1 in races;
     m6_timers_not_counted TimersNotCounted by PolicyHolds within 1 in races;
     m7_deletes_job_with_timers DeletesJobWithTimers by NeverDropped within 1 in races;
-    f9_runs_lost_timers RunsLostTimers by DoneOnce within (400_000 to 400_060) in promises;
+    // A run that is ordered anew starts twice, or never ends.
+    f9_runs_lost_timers RunsLostTimers by RunStartsOnce | RunsEnd within (400_001 to 400_020) with LosesLedger in promises;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

@@ -131,13 +131,13 @@ impl Ledger {
         if let Some(values) = turn.values.remove(&(run.id, closing.epoch)) {
             self.take_values(run.id, values, &mut closing.outcome);
         }
-        self.finish(turn, &run, closing.outcome);
+        self.finish(turn, at, &run, closing.outcome);
         turn.index
     }
 
     /// Closes a run, and opens the next attempt if there is one.
-    pub(super) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
-        let next = self.next_attempt(run, &outcome);
+    pub(super) fn finish(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun, mut outcome: Outcome) {
+        let next = self.next_attempt(at, run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
         let is_adopted = self.is_adopted(run.id);
         match &next {
@@ -257,7 +257,7 @@ impl Ledger {
 
     /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
     /// manual runs and timers.
-    fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
+    fn next_attempt(&self, at: UnixMs, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
         let job = (is_repeated && run.cancel.is_none() && !self.is_stray(run)).then(|| self.jobs.get(&run.job)).flatten();
         let ignores_pause = || run.is_by_hand || self.outlasts_pause(run.id) || mutation::is(Mutation::RetriesPaused);
@@ -276,8 +276,10 @@ impl Ledger {
             if response.is_some_and(|it| request.final_status.contains(&it.status)) {
                 return Next::FinalStatus;
             }
-            let asked_s = response.and_then(|it| it.retry_after_s).filter(|_| request.obey_retry_after).unwrap_or(0);
-            wait_ms = wait_ms.max(i64::from(asked_s.min(spec.retry.max_backoff_s)) * 1_000);
+            if let Some(asked_s) = response.and_then(|it| it.retry_after_s).filter(|_| request.obey_retry_after) {
+                // It counts from the report, because the clock of the worker may be behind.
+                wait_ms = wait_ms.max(at.since(outcome.finished_at).max(0) + i64::from(asked_s.min(spec.retry.max_backoff_s)) * 1_000);
+            }
             key = key_after(run.id, self.idempotency_key(run.id), response);
         }
         // A snapshot can contain any number.

@@ -76,7 +76,7 @@ impl Ledger {
             } else {
                 let mut outcome = Outcome::unstarted(RunState::Lost, Some(Reason::WorkerRestarted), at);
                 outcome.error = Some("the worker's machine was restarted while the command may have been running".into());
-                self.finish(turn, &run, outcome);
+                self.finish(turn, at, &run, outcome);
             }
         }
         strangers.into_iter().for_each(|foreign| self.take_over(turn, id, foreign));
@@ -177,7 +177,7 @@ impl Ledger {
         for run in sessions.iter().flat_map(|session| self.runs_of(*session)).collect::<Vec<_>>() {
             let mut outcome = Outcome::unstarted(RunState::Lost, Some(Reason::WorkerLost), at);
             outcome.error = Some(format!("{author} said that worker {worker} is gone for good"));
-            self.finish(turn, &run, outcome);
+            self.finish(turn, at, &run, outcome);
         }
         let outputs: Vec<RunId> = self.outputs.iter().filter(|(_, output)| output.worker == *worker).map(|(run, _)| *run).collect();
         outputs.iter().for_each(|run| drop(self.outputs.remove(run)));

@@ -129,6 +129,8 @@ pub enum RepairAction {
         note: String,
         values: Values,
     },
+    /// Like `RepeatFrom`, without the parts and the later steps that have succeeded.
+    RepeatRest(Vec<JobId>),
 }
 
 /// A flow as the history has it, or a new one for a past time.
@@ -156,7 +158,10 @@ impl RepairAction {
     pub fn jobs(&self) -> &[JobId] {
         match self {
             RepairAction::Resume { from } => from.as_slice(),
-            RepairAction::RepeatFrom(jobs) | RepairAction::RepeatOnly(jobs) | RepairAction::MarkDone { jobs, .. } => jobs,
+            RepairAction::RepeatFrom(jobs)
+            | RepairAction::RepeatRest(jobs)
+            | RepairAction::RepeatOnly(jobs)
+            | RepairAction::MarkDone { jobs, .. } => jobs,
         }
     }
 

@@ -42,6 +42,8 @@ const CLUSTER_EVERY: u64 = 7;
 const STAYS_FROM: u64 = 100_000;
 /// Histories from this seed on have timers, hooks, and HTTP jobs with all fields.
 const TIMERS_FROM: u64 = 400_000;
+/// `Retry-After` with a slow clock, a failure behind many missed times, the repeat of timers with parts, and the repeat of an idle root alone.
+const RARE_MEETINGS: [u64; 4] = [400_159, 400_089, 400_111, 400_124];
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
     use Trouble::*;
@@ -59,6 +61,10 @@ fn has_timers(seed: u64) -> bool {
 
 pub fn live(seed: u64) -> Coverage {
     judge(seed, Storm::of_environment())
+}
+
+pub fn live_with(seed: u64, focus: Trouble) -> Coverage {
+    judge(seed, Storm::with(Some(focus)))
 }
 
 fn judge(seed: u64, storm: Storm) -> Coverage {
@@ -90,7 +96,7 @@ fn the_four_promises_hold_where_all_features_meet() {
     let mut coverage = Coverage::default();
     let mut failed = Vec::new();
     let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
-    let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).filter(|_| is_whole);
+    let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).chain(RARE_MEETINGS).filter(|_| is_whole);
     for seed in seeds(SEEDS).chain(later) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),

@@ -128,6 +128,28 @@ fn repeated_flows_take_turns_and_keep_the_steps_that_are_done() {
 }
 
 #[test]
+fn a_repeated_timer_keeps_the_parts_that_are_done() {
+    let mut site = Site::new(
+        "{name: sum, fan_out: {shards: 2}, overlap: allow, notify: {to: [ops]}}
+         {name: send, after: [sum], fan_out: {shards: 2}}",
+    );
+    ["sum.1", "send.1"].into_iter().for_each(|part| site.set(part, "fail"));
+    set_plain(&site, "sum", "ann");
+    site.hears("ops", &["sum failure"]);
+    ends(&site, "sum", "ann", "failed");
+    site.clear("sum.1", "fail");
+    site.client().ok("timer repeat sum");
+    ends(&site, "send", "ann", "failed");
+
+    site.lose_ledger();
+    site.hears("ops", &["sum failure"]);
+    site.clear("send.1", "fail");
+    site.client().ok("timer repeat sum");
+    ends(&site, "sum", "ann", "done");
+    assert_eq!(["sum.0", "sum.1", "send.0", "send.1"].map(|part| site.started(part).len()), [1, 2, 1, 2]);
+}
+
+#[test]
 fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     let mut site = Site::new(MAIL);
     site.set("mail", "fail");

@@ -6,9 +6,9 @@ use crate::occurrences::reader::Reader;
 use crate::requests::flows::refusals::{Subject, names, refusal};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, Requester};
-use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
+use chrono_flow_engine::query::occurrences::repair::{Objection, Planner, RepairPlan};
 use chrono_flow_engine::query::recorded::ON_HOLD;
-use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair};
+use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair, RepairAction, Request};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, RepeatedTimers};
 use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, TimerName, UnixMs};
@@ -163,22 +163,12 @@ async fn next_undone(
     Ok((families, rest))
 }
 
-/// Steps that are done don't run again, unless a final step may have undone their work.
 fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
     if family.occurrences.first() != Some(root) {
         return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", "").into());
     }
-    let attempt = |asked: RepairRequest| {
-        let run = family.run(root.run_id).ok_or(Objection::StepsUnknown)?;
-        Planner { ledger, family, root, now }.plan(run, asked, reader.inner.request(&Requester::default()), "")
-    };
-    let left = root.steps.iter().filter(|step| step.verdict().has_work_left() && root.result != OccurrenceResult::Unknown);
-    let left = Vec::from_iter(left.map(|step| step.job_id));
-    let plan = match attempt(if left.is_empty() { RepairRequest::Repeat } else { RepairRequest::RepeatFrom(left) }) {
-        Ok(plan) if !plan.undone_by.is_empty() => attempt(RepairRequest::Repeat),
-        plan => plan,
-    };
+    let plan = plan_rest(&Planner { ledger, family, root, now }, reader.inner.request(&Requester::default()));
     let plan = plan.map_err(|objection| in_words(reader, objection, "from"))?;
 
     // The rights of the caller were checked for today's flow.
@@ -186,4 +176,22 @@ fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) ->
     let repair = plan.command.filter(|_| plan.selected.iter().all(|step| today.contains(step)));
     let repair = repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
     ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
+}
+
+/// Steps and parts that are done don't run again, unless a final step may have undone their work.
+fn plan_rest(planner: &Planner<'_>, request: Request) -> Result<RepairPlan, Objection> {
+    let Planner { family, root, .. } = *planner;
+    let run = family.run(root.run_id).ok_or(Objection::StepsUnknown)?;
+    let mut left = Vec::from_iter(root.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id));
+    if left.is_empty() {
+        left.push(root.job_id);
+    }
+    let may_have_done_some = run.has_parts() || !left.contains(&root.job_id);
+    if may_have_done_some && root.result != OccurrenceResult::Unknown {
+        let rest = planner.plan_action(run, RepairAction::RepeatRest(left), request)?;
+        if rest.undone_by.is_empty() {
+            return Ok(rest);
+        }
+    }
+    planner.plan(run, RepairRequest::Repeat, request, "")
 }

@@ -86,10 +86,9 @@ impl Planner<'_> {
         } else if self.may_have_lost_steps() && !matches!(&asked, RepairRequest::RepeatFrom(jobs) if jobs.contains(&root.job_id)) {
             return Err(Objection::FlowUnknown);
         }
-        let whole = RepairAction::RepeatFrom(vec![root.job_id]);
-        let mut action = match asked {
+        let action = match asked {
             RepairRequest::RepeatFrom(jobs) if !jobs.contains(&root.job_id) => RepairAction::RepeatFrom(jobs),
-            RepairRequest::Repeat | RepairRequest::RepeatFrom(_) => whole.clone(),
+            RepairRequest::Repeat | RepairRequest::RepeatFrom(_) => RepairAction::RepeatFrom(vec![root.job_id]),
             RepairRequest::RepeatOnly(jobs) => RepairAction::RepeatOnly(jobs),
             RepairRequest::MarkDone { .. } if run.is_part() => return Err(Objection::IsPart),
             RepairRequest::MarkDone { steps, reason, values } => {
@@ -98,6 +97,12 @@ impl Planner<'_> {
                 RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values }
             }
         };
+        self.plan_action(run, action, request)
+    }
+
+    /// Plans an action for an occurrence that has ended.
+    pub fn plan_action(&self, run: &Run, mut action: RepairAction, request: Request) -> Result<RepairPlan, Objection> {
+        let root = self.root;
         if action.jobs().iter().any(|job| !self.ledger.has_job(*job)) {
             return Err(Objection::JobDeleted);
         }
@@ -106,7 +111,7 @@ impl Planner<'_> {
         }
 
         // A whole repeat is a new flow by today's edges. Any other repair goes on in the flow that counts.
-        let counting = root.flow_id.filter(|_| action != whole);
+        let counting = root.flow_id.filter(|_| action != RepairAction::RepeatFrom(vec![root.job_id]));
         let id = counting.unwrap_or(RunId::at(root.due_at, request.id.as_u128()));
         let kept = self.ledger.group(id);
         let flow = match (kept, counting) {
@@ -143,8 +148,9 @@ impl Planner<'_> {
         let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
         stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
         let ordinary = || flow.members.iter().zip(&selections).filter(|(step, _)| !step.stage().is_final());
-        let builds_on_work =
-            ordinary().any(|(_, it)| it.is_selected()) && ordinary().any(|(step, it)| step.has_succeeded() && !it.is_selected());
+        let keeps_work =
+            matches!(action, RepairAction::RepeatRest(_)) || ordinary().any(|(step, it)| step.has_succeeded() && !it.is_selected());
+        let builds_on_work = keeps_work && ordinary().any(|(_, it)| it.is_selected());
         let has_run = |step: &Member| {
             let mut own = self.family.runs.iter().filter(|run| run.job_id == step.job && run.flow.as_ref().is_some_and(|it| it.id == id));
             own.any(|run| run.started_at.is_some())

@@ -246,7 +246,11 @@ impl<'a> FlowJudge<'a> {
 
     fn judge_step(&mut self, turn: &mut Turn, step: u32, row: Option<Arc<Run>>) -> Result<(), Broken> {
         let verdict = self.verdict(step)?;
-        if self.ledger.flows.round_mut(self.id).judged.insert(step) || verdict == Verdict::NOT_NEEDED {
+        let job = self.flow.member(step as usize)?.job;
+        let is_undone_timer = verdict.leaves_timer_undone() && self.ledger.is_of_timer(self.id);
+        let round = self.ledger.flows.round_mut(self.id);
+        // The repeat of an idle step can find work for one that it has not selected.
+        if round.judged.insert(step) || verdict == Verdict::NOT_NEEDED || is_undone_timer && !round.undone.contains(&job) {
             let mut work = Work::of_step(self.ledger, self.at, (self.id, step), verdict, row)?;
             let is_stopped = self.flow.stop.is_some() && verdict.concern() == Concern::GaveWay;
             if is_stopped || matches!(verdict.cause, Some(Cause::Upstream | Cause::NotNeeded | Cause::Deleted)) {

@@ -109,7 +109,7 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
         earlier.any(|number| selections.get(number).is_some_and(|it| it.is_selected()))
     };
     let mut named = flow.members.iter().filter(|step| repair.action.jobs().contains(&step.job));
-    if matches!(repair.action, RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_))
+    if matches!(repair.action, RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_))
         && named.any(|step| !follows(step) && flow.obstacle(step).is_some())
     {
         return Err(Unfit::ParentNotDone);
@@ -204,7 +204,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     }
     round.kind = match &action {
         RepairAction::Resume { .. } => RoundKind::Resume,
-        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) => RoundKind::Repeat,
+        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_) => RoundKind::Repeat,
         RepairAction::MarkDone { note, .. } => {
             let marked = flow.members.iter().zip(0..).filter(|(member, _)| action.marks(member.job));
             RoundKind::MarkDone { steps: marked.map(|(_, step)| step).collect(), note: note.clone() }

@@ -47,6 +47,8 @@ impl RepairAction {
             || step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)) && !parents.is_selected() && !step.is_set_free(flow);
         match self {
             RepairAction::MarkDone { .. } if is_named || follows && !step.has_succeeded() => Selection::Rest,
+            RepairAction::RepeatRest(_) if parents == Selection::Anew => Selection::Anew,
+            RepairAction::RepeatRest(_) if (is_named || parents.is_selected()) && !step.has_succeeded() => Selection::Rest,
             _ if is_named => Selection::Anew,
             RepairAction::Resume { .. } | RepairAction::RepeatFrom(_) if parents == Selection::Anew => Selection::Anew,
             RepairAction::Resume { .. } if mutation::is(Mutation::ResumesEverything) => Selection::Anew,
