@@ -42,7 +42,7 @@ const CLUSTER_EVERY: u64 = 7;
 const STAYS_FROM: u64 = 100_000;
 /// Histories from this seed on have timers, hooks, and HTTP jobs with all fields.
 const TIMERS_FROM: u64 = 400_000;
-/// `Retry-After` with a slow clock, a failure behind many missed times, the repeat of timers with parts, and the repeat of an idle root alone.
+/// `Retry-After` with a slow clock, a failure behind many missed times, and repeats: of timers with parts, and of an idle root alone.
 const RARE_MEETINGS: [u64; 4] = [400_159, 400_089, 400_111, 400_124];
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
