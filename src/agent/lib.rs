@@ -164,7 +164,7 @@ impl Agent {
         let grant_wish = Arc::new(GrantWish::default());
         let data_dir_id = data_dir.id;
         let (ready, is_ready) = oneshot::channel();
-        let accounts = Some(Accounts { own: users::own_name(), rules: guardian.run_as.clone() });
+        let accounts = Some(Accounts { own: users::own_name(), rules: guardian.run_as.clone(), containers: None });
         let life = Life {
             guardian,
             config: config.clone(),

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use rustix::thread::{CapabilitySet, capabilities};
 
 use chrono_flow_model::JobSpec;
-use chrono_flow_model::rights::accounts::ruling_folder;
+use chrono_flow_model::jobs::folder::ruling_folder;
 
 /// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);

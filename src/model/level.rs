@@ -26,6 +26,8 @@ pub const TEAMS: u32 = 7;
 pub const REQUESTS: u32 = 7;
 /// The level of timers and deliveries, for controllers and workers.
 pub const TIMERS: u32 = 7;
+/// The level of jobs with `container`.
+pub const CONTAINERS: u32 = 7;
 /// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
 pub const LARGE_CLUSTERS: u32 = 6;
 

@@ -129,6 +129,12 @@ pub fn common_folder<'a>(paths: &[&'a str]) -> Option<&'a str> {
     std::iter::once(first).chain(folders_of(first)).find(|folder| paths.iter().all(|path| is_within(path, folder)))
 }
 
+/// The longest folder in the rules of a worker that contains the job.
+pub fn ruling_folder<'a, U>(rules: &'a [(String, U)], job: &str) -> Option<&'a str> {
+    let folders = rules.iter().map(|(folder, _)| folder.as_str());
+    folders.filter(|folder| folder.is_empty() || lies_in(job, folder)).max_by_key(|folder| folder.len())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

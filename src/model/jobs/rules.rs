@@ -34,6 +34,7 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
     let given = [("command", spec.command.is_some()), ("exec", spec.exec.is_some()), ("http", spec.http.is_some())];
     let given: Vec<&str> = given.iter().filter(|(_, is_given)| *is_given).map(|(name, _)| *name).collect();
     match given.as_slice() {
+        [] if spec.container.is_some() => {}
         [] => return Err(Misfit::Missing { path: "command".into(), instead: " (or `exec`, or `http`)" }),
         [_] => {}
         [first, second, ..] => {
@@ -41,7 +42,8 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
         }
     }
     if spec.shell.is_some() && spec.command.is_none() {
-        return Err(Misfit::value("shell", format!("a job with `{}`", given[0]), "a `shell` for a `command`"));
+        let found = given.first().map_or("a job without `command`".to_owned(), |action| format!("a job with `{action}`"));
+        return Err(Misfit::value("shell", found, "a `shell` for a `command`"));
     }
     if let Some(Action::Http(request)) = spec.action() {
         if spec.stdin.is_some() {
@@ -50,7 +52,7 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
         request.check()?;
         template::check(request)?;
     }
-    Ok(())
+    crate::containers::check(spec)
 }
 
 /// A parameter overrides a variable of the job, but never a secret. An existing job may keep a name that it has in both.
@@ -209,7 +211,7 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         in_the_way.push("shell");
     }
     if is_given(&"http") {
-        in_the_way.extend(["stdin", "idle_exit_codes"]);
+        in_the_way.extend(["stdin", "idle_exit_codes", "container"]);
     }
     let is_removed = |name: &str| patch.get(name).is_some_and(Value::is_null);
     if is_removed("calendar") || is_given(&"after") {

@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
+use crate::{Container, Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
 
 use super::parameters::{ParameterRules, Parameters};
 use super::request::HIDDEN;
@@ -134,6 +134,8 @@ pub struct JobSpec {
     pub exec: Option<Vec<Box<str>>>,
     /// An HTTP request to send instead of a command.
     pub http: Option<Box<HttpRequest>>,
+    /// Run the job in a container, on a worker with `--containers`. Without `command` and `exec`, the image's own command runs.
+    pub container: Option<Box<Container>>,
     /// The standard input of the command.
     #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
     pub stdin: Option<Box<str>>,
@@ -257,6 +259,7 @@ impl Default for JobSpec {
             shell: None,
             exec: None,
             http: None,
+            container: None,
             stdin: None,
             parameters: BTreeMap::new(),
             parameter_rules: Vec::new(),
@@ -318,7 +321,7 @@ impl JobSpec {
         let JobSpec { shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, .. } = JobSpec::default();
         let command = Some(HIDDEN.into());
         let untied = JobSpec { after: Vec::new(), needs: Vec::new(), locks: Vec::new(), parameter_rules: Vec::new(), ..self };
-        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, ..untied }
+        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, container: None, ..untied }
     }
 }
 
@@ -402,7 +405,7 @@ impl JobSpec {
         &SCHEMA
     }
 
-    /// None if the job is invalid and was never checked.
+    /// None if the job runs the command of its image, or if it is invalid and was never checked.
     pub fn action(&self) -> Option<Action<'_>> {
         match self {
             JobSpec { http: Some(http), .. } => Some(Action::Http(http)),
@@ -423,6 +426,7 @@ impl JobSpec {
         match self.action() {
             Some(Action::Exec(_)) => "exec",
             Some(Action::Http(_)) => "http",
+            None if self.container.is_some() => "exec",
             Some(Action::Command(_)) | None => "shell",
         }
     }

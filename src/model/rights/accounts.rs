@@ -1,8 +1,10 @@
-//! The users that the owner of a worker gives to folders. Pure.
+//! The users and containers that the owner of a worker gives to folders. Pure.
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::folder::lies_in;
+use crate::JobSpec;
+use crate::containers::ContainerRules;
+use crate::jobs::folder::ruling_folder;
 
 /// The users that a worker runs commands as. A format.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -11,6 +13,8 @@ pub struct Accounts {
     pub own: String,
     /// `--run-as`: folders and their users. The empty folder applies to all jobs.
     pub rules: Vec<(String, String)>,
+    /// None without `--containers`.
+    pub containers: Option<ContainerRules>,
 }
 
 impl Accounts {
@@ -25,10 +29,19 @@ impl Accounts {
     pub fn serve(&self, job: &str, wanted: Option<&str>) -> bool {
         self.users_of(job).any(|user| wanted.is_none_or(|wanted| wanted == user))
     }
-}
 
-/// The longest folder in the rules of `--run-as` that contains the job.
-pub fn ruling_folder<'a, U>(rules: &'a [(String, U)], job: &str) -> Option<&'a str> {
-    let folders = rules.iter().map(|(folder, _)| folder.as_str());
-    folders.filter(|folder| folder.is_empty() || lies_in(job, folder)).max_by_key(|folder| folder.len())
+    /// Whether the worker runs jobs without a container. As the worker's own user, they could reach its socket or its token.
+    pub fn run_commands(&self) -> bool {
+        self.containers.is_none() || !self.rules.is_empty()
+    }
+
+    /// The error says why `--containers`, or the lack of it, keeps the job from this worker.
+    pub fn check_containers(&self, job: &JobSpec) -> Result<(), String> {
+        match (&job.container, &self.containers) {
+            (Some(container), Some(rules)) => rules.check(job, container),
+            (Some(_), None) => Err("the job has a `container`, but the worker was started without --containers".into()),
+            (None, _) if self.run_commands() => Ok(()),
+            (None, _) => Err("the job has no `container`. A worker with --containers runs other jobs only as the users of --run-as".into()),
+        }
+    }
 }
