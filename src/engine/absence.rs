@@ -90,7 +90,8 @@ pub fn is_missed(ledger: &Ledger, session: &Arc<Session>, has_runs: bool, now: U
 fn is_owed_parts(ledger: &Ledger, session: &Arc<Session>) -> bool {
     let (worker, session) = (&session.worker, ledger.labelled(session));
     let for_each = ledger.tied_jobs().filter(|(_, ties)| ties.fan_out.is_some_and(|fan_out| fan_out.each_worker));
-    let mut jobs = for_each.filter_map(|(job, _)| ledger.job(job)).filter(|job| job.spec.is_enabled);
+    let mut jobs =
+        for_each.filter_map(|(job, _)| ledger.job(job)).filter(|job| job.spec.is_enabled && ledger.runs_kind_of(&job.spec, &session));
     session.slots > 0 && !ledger.is_revoked(worker) && jobs.any(|job| would_get_part(ledger, &job.spec, worker, &session.labels))
 }
 

@@ -11,7 +11,9 @@ use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::level::{FLOWS, TIMERS, level_max};
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::worker::{label_of, selector_text, selects};
-use chrono_flow_model::{Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, WorkerId, WorkerLimits, has_labels};
+use chrono_flow_model::{
+    Code, Container, Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, Warning, WorkerId, WorkerLimits, has_labels,
+};
 
 /// The longest wait of a manual run for a worker.
 pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
@@ -36,14 +38,31 @@ pub struct Fleet {
 pub struct FleetIndex {
     /// For the name of a label, the sessions with each value.
     labelled: foldhash::HashMap<String, foldhash::HashMap<String, Vec<SessionId>>>,
-    /// All folders in invitations, in policies with `workers`, and in `--run-as`.
+    /// All folders in invitations, in policies with `workers`, in `--run-as`, and in rules for containers.
     folders: Option<BTreeSet<Box<str>>>,
     has_older_workers: Option<bool>,
     takers: foldhash::HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
 }
 
-/// Jobs with the same selector, innermost one of those folders, user and level have the same takers.
-type Demand = (BTreeMap<String, String>, Option<Box<str>>, Option<String>, u32);
+/// Jobs with the same selector, innermost one of those folders, user, level and container have the same takers.
+type Demand = (BTreeMap<String, String>, Option<Box<str>>, Option<String>, u32, Option<ContainerDemand>);
+
+/// The fields of a job that the rules for containers read, apart from its folder and its user.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct ContainerDemand {
+    image: Box<str>,
+    mounts: Vec<Box<str>>,
+    network: Option<Box<str>>,
+    template: Option<Box<str>>,
+    limits_processes: bool,
+}
+
+impl ContainerDemand {
+    fn of(job: &JobSpec) -> Option<ContainerDemand> {
+        let Container { image, mounts, network, template, pull: _, args: _, login: _ } = job.container.as_deref()?.clone();
+        Some(ContainerDemand { image, mounts, network, template, limits_processes: job.processes_max.is_some() })
+    }
+}
 
 /// The lowest gets the next run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -88,15 +107,22 @@ fn taker_of<'a>(roster: &'a Ledger, job: &'a JobSpec) -> impl Fn(&Health) -> boo
     }
 }
 
-/// The wait of a job that matches connected workers, if a policy or `--run-as` keeps it from all of them.
+/// The wait of a job that matches connected workers, if a policy, `--run-as` or `--containers` keeps it from all of them.
 pub(super) fn lacking_worker(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
     let suits = ledger.suits(job);
     let matching = || ledger.sessions().filter(|session| ledger.matches(job, session));
     if matching().any(|session| suits(session)) || matching().next().is_none() {
         return None;
     }
-    if matching().any(|session| ledger.allows_worker(&job.name, &session.worker)) {
-        return Some(Wait { kind: WaitKind::Worker, text: "a worker whose --run-as has a user for this job".into(), locks: Vec::new() });
+    let allowed = matching().filter(|session| ledger.allows_worker(&job.name, &session.worker));
+    if let Some(nearest) = allowed.max_by_key(|session| ledger.runs_kind_of(job, session)) {
+        let text = match ledger.container_refusal(job, nearest) {
+            None => "a worker whose --run-as has a user for this job".into(),
+            Some(why) if ledger.runs_kind_of(job, nearest) => format!("a worker that allows its container. On {}, {why}", nearest.worker),
+            Some(_) if job.container.is_some() => "a worker with --containers".into(),
+            Some(_) => "a worker for jobs without `container`. One with --containers runs them only with --run-as".into(),
+        };
+        return Some(Wait { kind: WaitKind::Worker, text, locks: Vec::new() });
     }
     let binding = ledger.policies_of(&job.name).filter(|(_, policy)| !policy.workers.is_empty());
     let demands =
@@ -104,6 +130,38 @@ pub(super) fn lacking_worker(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
     let own = if job.worker_selector.is_empty() { String::new() } else { format!(" with {}", selector_text(&job.worker_selector)) };
     let text = format!("a worker{own} to which an admin has granted {}", demands.join(" and "));
     Some(Wait { kind: WaitKind::Policy, text, locks: Vec::new() })
+}
+
+/// The warning for a job that `--containers`, the lack of it, or its rules keep from all workers. Those that are away count, too.
+pub fn container_warning(ledger: &Ledger, job: &JobSpec) -> Option<Warning> {
+    if job.container.is_none() && !ledger.has_container_workers() {
+        return None;
+    }
+    let is_candidate = |session: &&Arc<Session>| ledger.allows_worker(&job.name, &session.worker) && ledger.matches(job, session);
+    let candidates = || ledger.sessions().chain(ledger.ended_sessions()).filter(is_candidate);
+    if candidates().any(|session| ledger.container_refusal(job, session).is_none()) {
+        return None;
+    }
+    let warning = match candidates().find(|session| ledger.runs_kind_of(job, session)) {
+        Some(session) => Code::RunsNowhere.warn(
+            format!(
+                "No worker allows its container, so its runs fail. On {}, {}.",
+                session.worker,
+                ledger.container_refusal(job, session)?
+            ),
+            "Change the job, or ask the owner of the worker to allow it.",
+        ),
+        None if job.container.is_some() => Code::RunsNowhere.warn(
+            "It can run nowhere, because no worker for this job has --containers.",
+            "Start one with `--containers docker`, `podman` or `kubernetes`.",
+        ),
+        None if candidates().next().is_some() => Code::RunsNowhere.warn(
+            "It can run nowhere, because the workers for this job run only containers.",
+            "Give the job a `container`, give a worker --run-as, or start one without --containers.",
+        ),
+        None => return None,
+    };
+    Some(warning.at("container"))
 }
 
 fn by_value(sessions: &HashMap<SessionId, Health>, label: &str) -> foldhash::HashMap<String, Vec<SessionId>> {
@@ -151,7 +209,7 @@ impl FleetIndex {
         let invited_for = sessions.values().flat_map(Health::folders).cloned();
         let folders = folders.get_or_insert_with(|| invited_for.chain(roster.folders_with_own_workers().map(Into::into)).collect());
         let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
-        let demand = (job.worker_selector.clone(), folder, job.user.as_deref().map(str::to_owned), level);
+        let demand = (job.worker_selector.clone(), folder, job.user.as_deref().map(str::to_owned), level, ContainerDemand::of(job));
         takers.entry(demand).or_insert_with(|| {
             for name in job.worker_selector.keys() {
                 labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));

@@ -93,6 +93,7 @@ impl Command {
                 | TimerCommand::Recorded { .. }
                 | TimerCommand::Import { .. },
             ) => chrono_flow_model::level::TIMERS,
+            Command::Images(_) => chrono_flow_model::level::CONTAINERS,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {

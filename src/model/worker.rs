@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::containers::Backend;
 use super::text::shell::operand;
 use super::{ClusterId, NotInvited, SessionId, UnixMs, WorkerId};
 
@@ -58,6 +59,12 @@ pub struct WorkerInfo {
     pub changed_labels: Vec<String>,
     /// The worker may only run the jobs of these folders. Empty: all jobs.
     pub folders: Vec<Box<str>>,
+    /// The back end for jobs with `container` (`--containers`). null: the worker gets no such jobs.
+    #[serde(default)]
+    pub containers: Option<Backend>,
+    /// Whether the worker gets only jobs with `container`, because it has `--containers` but no `--run-as`.
+    #[serde(default)]
+    pub only_containers: bool,
     /// How many commands the worker runs at once.
     pub slots: u32,
     /// The number of commands that are running on the worker. For a silent worker, those that may be running.
@@ -97,6 +104,8 @@ impl WorkerInfo {
             labels: BTreeMap::new(),
             changed_labels: Vec::new(),
             folders: Vec::new(),
+            containers: None,
+            only_containers: false,
             slots: 0,
             running: 0,
             staged: 0,
@@ -115,6 +124,12 @@ impl WorkerInfo {
     #[doc(hidden)]
     pub fn matches(&self, job: &super::JobSpec) -> bool {
         selects(&job.worker_selector, &self.id, &self.labels)
+    }
+
+    /// Whether `--containers`, or the lack of it, lets the worker get this job.
+    #[doc(hidden)]
+    pub fn runs_kind_of(&self, job: &super::JobSpec) -> bool {
+        if job.container.is_some() { self.containers.is_some() } else { !self.only_containers }
     }
 
     /// Whether it has a session, and responds.

@@ -158,6 +158,8 @@ pub mod model {
     pub use chrono_flow_model::{GrantedJob, Permit, Permits, Reach, Sponsor};
     module! { actor = chrono_flow_model::rights::actor: LOCAL, NOBODY, SOMEBODY, distinct, looks_like, of_target }
     module! { audit = chrono_flow_model::rights::audit: AuditRecord, changed }
+    pub use chrono_flow_model::containers::Backend;
+    pub use chrono_flow_model::{Container, Login, Pull};
     module! { cores = chrono_flow_model::jobs::cores: Cores }
     module! { ending = chrono_flow_model::runs::ending: is_of_outage, sentence, size, span }
     module! { env_value = chrono_flow_model::env_value: EnvValue }

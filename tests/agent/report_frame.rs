@@ -19,23 +19,25 @@ fn read<T: serde::de::DeserializeOwned>(frame: &[u8]) -> T {
 }
 
 #[test]
-fn usage_and_values_are_an_optional_end_of_the_frame() {
+fn usage_values_and_images_are_an_optional_end_of_the_frame() {
     let event = RunEvent::Ended { outcome: Outcome::unstarted(RunState::Succeeded, None, UnixMs(5)), output: None };
     let runs = vec![RunReport { run: RunId(Uuid::from_u128(1)), epoch: 1, event }];
     let (cluster, worker, session) = (ClusterId(Uuid::from_u128(2)), WorkerId("w".into()), SessionId(3));
     let released: Released = (2, cluster, 4, worker.clone(), session, runs.clone());
     let usage = vec![Some(Usage { cpu_ms: 6, memory_peak_bytes: Some(7 << 30) })];
     let values = vec![(runs[0].run, [("A".into(), "1".into())].into())];
-    let report = Report { cluster, ledger: 4, worker, session, runs, usage, values, secrets: Vec::new() };
+    let images = vec![(runs[0].run, "sha256:1".to_owned())];
+    let report = Report { cluster, ledger: 4, worker, session, runs, usage, values, secrets: Vec::new(), images };
     let read_today = |frame: &[u8]| match read(frame) {
         ControllerRequest::Report { report } => report,
         other => panic!("{other:?}"),
     };
-    let without_values = Report { values: Vec::new(), ..report.clone() };
+    let without_values = Report { values: Vec::new(), images: Vec::new(), ..report.clone() };
     assert_eq!(read_today(&postcard::to_stdvec(&call((&released, &report.usage))).unwrap()), without_values);
     assert_eq!(read_today(&postcard::to_stdvec(&call(&released)).unwrap()), Report { usage: Vec::new(), ..without_values });
 
     let frame = postcard::to_stdvec(&call(ControllerRequest::Report { report: report.clone() })).unwrap();
     assert_eq!(read_today(&frame), report);
     assert_eq!(read::<Released>(&frame), released);
+    assert_eq!(read::<(Released, Vec<_>, Vec<_>)>(&frame), (released, report.usage, report.values), "as release 3 reads it");
 }

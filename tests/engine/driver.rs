@@ -13,16 +13,18 @@ use chrono_flow_engine::api::{EngineError, JobChange, Requester as Asker};
 use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
 use chrono_flow_engine::released::Engine;
 use chrono_flow_ledger::{Closing, Command, Lane, OpenRun, Reply, Request, encode_entry};
+use chrono_flow_model::runs::ending::sentence;
 use chrono_flow_model::{
-    CatchUp, JobId, JobSpec, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState, SessionId, Stream, UnixMs, WorkerId, WorkerState,
+    CatchUp, Container, JobId, JobSpec, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState, SessionId, Stream, UnixMs, WorkerId,
+    WorkerState,
 };
 use chrono_flow_platform::os::clock::Moment;
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_rpc::codec;
 use chrono_flow_rpc::link::{Connection, Dial};
 use chrono_flow_rpc::services::wire::{
-    Cancel, FRAME_BYTES_MAX, HeldRun, OpenSession, Order, OutputPage, PROTOCOL_VERSION, ReadOutput, Refusal, RevokeAck, RunRef, Stage,
-    StageAck, StageResult, Worker, WorkerHealth,
+    Cancel, FRAME_BYTES_MAX, HeldRun, OpenSession, Order, OutputPage, PROTOCOL_VERSION, ReadOutput, Refusal, Report, RevokeAck, RunEvent,
+    RunRef, RunReport, Stage, StageAck, StageResult, Worker, WorkerHealth,
 };
 use chrono_flow_store::released::Store;
 use chrono_flow_store::sqlite::SqliteStore;
@@ -344,6 +346,46 @@ async fn manual_runs_are_refused_while_too_many_wait_for_a_worker() {
     while !matches!(controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await, Err(EngineError::Busy(_))) {
         assert!(Instant::now() < patience, "there is no limit");
     }
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_container_shows_its_newest_wait_and_its_digest_is_recorded() {
+    let controller = Controller::start().await;
+    until("the level does not rise", || controller.shared.ledger().level() >= 7).await;
+    let container = Some(Box::new(Container { image: "debian".into(), ..Container::default() }));
+    let job = controller.create(JobSpec { container, ..spec("boxed", false) }).await;
+    let session = first_session(&controller, 0).await;
+    let at = Moment::now().wall;
+    let run = RunId::at(at, 1);
+    let trigger = Command::Trigger { at, request: Request { id: run.0, is_named: false }, job, run, session: Some(session) };
+    controller.node.propose(encode_entry(&[trigger])).await.unwrap();
+    until("the run is not opened", || controller.shared.ledger().open_run(run).is_some()).await;
+
+    let digest = format!("sha256:{}", "a".repeat(64));
+    let report = async |event| {
+        let (usage, values, secrets) = Default::default();
+        let runs = vec![RunReport { run, epoch: 1, event }];
+        let images = vec![(run, digest.clone()), (run, "no digest".into())];
+        let report = Report { cluster: CLUSTER, ledger: 0, worker: WorkerId("w".into()), session, runs, usage, values, secrets, images };
+        controller.engine.report(report).await.unwrap();
+        controller.engine.live_run(run).map(|run| sentence(&run))
+    };
+    let hangs = |why: &str| RunEvent::Hangs { why: why.into() };
+    let has_trouble = |code| controller.engine.cluster().troubles.iter().any(|trouble| trouble.code == code);
+    report(hangs("1 of 9 MB")).await;
+    assert_eq!(report(hangs("5 of 9 MB")).await.unwrap(), "It waits to start on w: 5 of 9 MB.");
+    assert_eq!(report(RunEvent::Started { at }).await.unwrap(), "It is running on w.");
+    assert_eq!(report(hangs("Docker is silent")).await.unwrap(), "It is running on w: Docker is silent.");
+    assert!(has_trouble("container_unknown") && !has_trouble("process_unkillable"));
+    report(RunEvent::Started { at }).await;
+    assert!(!has_trouble("container_unknown"));
+
+    let outcome = Outcome { started_at: Some(at), ..Outcome::unstarted(RunState::Succeeded, None, at) };
+    report(RunEvent::Ended { outcome, output: Some(Vec::new()) }).await;
+    until("the run is not recorded", || controller.shared.ledger().run(run).is_none()).await;
+    let stored = controller.store.run(run).await.unwrap().unwrap();
+    assert_eq!((stored.image_digest, stored.parameters.len()), (Some(digest), 0));
     controller.stop().await;
 }
 

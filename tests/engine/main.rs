@@ -3,6 +3,7 @@
 
 mod calendars;
 mod changes;
+mod containers;
 mod deadlines;
 mod driver;
 mod formats;

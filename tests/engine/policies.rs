@@ -27,7 +27,7 @@ fn world(policy: Value) -> World {
 }
 
 /// A job that is no step and has no schedule runs once, after 10 s.
-fn add(world: &mut World, mut spec: Value, habit: Habit) -> JobId {
+pub fn add(world: &mut World, mut spec: Value, habit: Habit) -> JobId {
     spec["command"] = json!("x");
     spec["notify"] = json!({"to": ["ops"]});
     if spec["after"].is_null() && spec["schedule"].is_null() {
@@ -41,7 +41,7 @@ fn commands(world: &World, prefix: &str) -> Vec<Run> {
     world.history.values().filter(has_run).cloned().collect()
 }
 
-fn workers_of(world: &World, prefix: &str) -> Vec<String> {
+pub fn workers_of(world: &World, prefix: &str) -> Vec<String> {
     Vec::from_iter(BTreeSet::from_iter(commands(world, prefix).into_iter().map(|run| run.worker_id.unwrap().0)))
 }
 
@@ -50,7 +50,7 @@ fn most_at_once(runs: &[Run]) -> usize {
     runs.iter().map(beside).max().unwrap()
 }
 
-fn wait_text(world: &World, job: JobId) -> String {
+pub fn wait_text(world: &World, job: JobId) -> String {
     world.ledger.open_runs_of(job).find_map(|run| wait_of(&world.ledger, run.id, world.now)).unwrap().text
 }
 
@@ -208,7 +208,7 @@ fn world_with_users() -> World {
             "claims" => ("a", "deploy"),
             _ => ("b", "deploy"),
         };
-        let accounts = Accounts { own: "server".into(), rules: vec![(rule.0.into(), rule.1.into())] };
+        let accounts = Accounts { own: "server".into(), rules: vec![(rule.0.into(), rule.1.into())], containers: None };
         put(&mut world, ACCOUNTS.name, &session.data_dir.to_string(), &accounts);
     }
     world

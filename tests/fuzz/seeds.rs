@@ -243,6 +243,7 @@ fn life() -> Vec<Command> {
         })),
         Command::ForgetAudit { up_to: 1 },
         Command::ForgetOutput { run: RUN },
+        Command::Images(vec![(RUN, "sha256:1".into())]),
         Command::Secret(chrono_flow_ledger::SecretCommand::Used(vec![(RUN, Vec::new())])),
         Command::Put {
             request: Request { id: Uuid::from_u128(8), is_named: false },
@@ -484,6 +485,7 @@ fn report() -> Report {
         usage: Vec::new(),
         values: Vec::new(),
         secrets: Vec::new(),
+        images: Vec::new(),
     }
 }
 

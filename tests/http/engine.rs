@@ -165,6 +165,7 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         cpu_ms: None,
         memory_peak_bytes: None,
         secrets: Vec::new(),
+        image_digest: None,
         started_at: has_started.then_some(at),
         finished_at: state.is_final().then_some(at + 1),
         exit_code: (state == RunState::Succeeded).then_some(0),
@@ -349,6 +350,8 @@ impl Engine for TestEngine {
     fn workers(&self) -> Vec<WorkerInfo> {
         vec![WorkerInfo {
             stay: Default::default(),
+            containers: None,
+            only_containers: false,
             id: WorkerId("worker-1".into()),
             version: None,
             git_commit: None,

@@ -10,6 +10,7 @@ mod absent;
 mod backup;
 mod balance;
 mod calendars;
+mod container_jobs;
 mod crash;
 mod damage;
 mod delivered;

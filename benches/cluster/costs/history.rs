@@ -120,6 +120,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         cpu_ms: None,
         memory_peak_bytes: None,
         secrets: Vec::new(),
+        image_digest: None,
         started_at: Some(at),
         finished_at: Some(at),
         exit_code: Some(0),

@@ -229,6 +229,7 @@ impl Light {
             usage: Vec::new(),
             values: Vec::new(),
             secrets: Vec::new(),
+            images: Vec::new(),
         };
         Some(ControllerRequest::Report { report })
     }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
+use chrono_flow_model::containers::Backend;
 use chrono_flow_model::worker::WorkerRefusal;
 use chrono_flow_model::{
     AccessRule, Cause, Date, FolderInfo, Grant, GrantedJob, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Policy,
@@ -154,8 +155,11 @@ summaries! {
         // Release 2 does not send these two.
         version: Option<String>,
         refusal: Option<WorkerRefusal>,
-        // Release 3 does not send it.
+        // Release 3 does not send these three.
         git_commit: Option<String>,
+        containers: Option<Open<Backend>>,
+        #[serde(default)]
+        only_containers: bool,
     }
 
     ClusterSummary of ClusterInfo {

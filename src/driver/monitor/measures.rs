@@ -86,7 +86,7 @@ impl EngineState {
                 && !may_wait()
                 && !run.is_by_hand
                 && ledger.backfill_of(run.id).is_none()
-                && !self.volatile.runs.has_started(run.id)
+                && !self.volatile.runs.is_under_way(run.id, ledger)
                 && ledger.job(run.job).is_some_and(|job| late_ms > i64::from(job.spec.start_deadline_s) * 1_000)
         };
         ledger.open_runs().filter(is_late).map(|run| run.job).collect()

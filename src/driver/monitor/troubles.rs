@@ -118,6 +118,8 @@ impl EngineState {
             let worker = ledger.session(ledger.open_run(run)?.assigned.as_ref()?.session)?.worker.clone();
             Some((worker, run, why))
         };
+        let hanging = self.volatile.runs.stuck().into_iter().filter_map(with_worker);
+        let (unproven, stuck) = hanging.partition(|(_, run, _)| ledger.has_container(*run));
         let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
         let seals = self.trouble_facts.seals.locked().clone();
         if secret.as_ref().is_some_and(|secret| secret.old().is_some()) {
@@ -154,7 +156,8 @@ impl EngineState {
             stopped: absent.iter().filter(|(_, since)| since.is_none()).map(|(worker, _)| worker.clone()).collect(),
             away_since: absent.iter().filter_map(|(worker, since)| Some((worker.clone(), (*since)?))).collect(),
             never_returned: had_time.then(|| ledger.never_returned()).into_iter().flatten().map(|(worker, _)| worker).collect(),
-            stuck: self.volatile.runs.stuck().into_iter().filter_map(with_worker).collect(),
+            stuck,
+            unproven,
             clock: self.volatile.clocks.trouble(),
             shut_out: known.shut_out_by.map(|newer| (ledger.number(), newer)),
             is_importing: !ledger.has_begun(),

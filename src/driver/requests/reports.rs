@@ -13,7 +13,8 @@ use chrono_flow_engine::api::ClockApi;
 use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Reply, SecretCommand};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::level::TEAMS;
+use chrono_flow_model::level::{CONTAINERS, TEAMS};
+use chrono_flow_model::runs::image_digest::is_digest;
 use chrono_flow_model::secrets::{SOURCES_MAX, SecretSource, is_secret_path};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Outcome, Run, RunId, RunState, Usage, Values, WorkerId};
@@ -56,7 +57,7 @@ impl EngineHandle {
     /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
-        let Report { worker, session, runs, usage, values, secrets, .. } = report;
+        let Report { worker, session, runs, usage, values, secrets, images, .. } = report;
         let ended = Vec::from_iter(runs.iter().filter(|it| matches!(it.event, RunEvent::Ended { .. })).map(|it| it.run));
         let ledger = self.inner.shared.current();
         let mut usage = usage.into_iter();
@@ -65,10 +66,10 @@ impl EngineHandle {
         let values: BTreeMap<RunId, Values> = values.into_iter().collect();
         let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
         let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
-        let sources = sources_command(&ledger, &ends, secrets);
+        let notes = Vec::from_iter(sources_command(&ledger, &ends, secrets).into_iter().chain(images_command(&ledger, &ends, images)));
         drop(ledger);
         Box::pin(self.recall_outcomes(&mut ends)).await;
-        let term = self.close_pending(&mut ends, of_members, sources).await?;
+        let term = self.close_pending(&mut ends, of_members, notes).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
             Box::pin(self.correct(&worker, end, &values)).await?;
@@ -109,7 +110,7 @@ impl EngineHandle {
         let runs = &self.inner.volatile.runs;
         match event {
             RunEvent::Started { at } => runs.started(run, at),
-            RunEvent::Hangs { why } => runs.hangs(run, why),
+            RunEvent::Hangs { why } => runs.hangs(run, epoch, why),
             RunEvent::Ended { mut outcome, output } => {
                 if let Ok(now) = self.now() {
                     // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
@@ -129,13 +130,13 @@ impl EngineHandle {
     }
 
     /// Proposes one `Close` for all pending ends, and waits until it is applied (PROTOCOL E5). Returns the term for the answer.
-    async fn close_pending(&self, ends: &mut [End], values: Option<Command>, sources: Option<Command>) -> Result<u64, Refusal> {
+    async fn close_pending(&self, ends: &mut [End], values: Option<Command>, notes: Vec<Command>) -> Result<u64, Refusal> {
         let runs: Vec<Closing> = ends.iter().filter_map(End::pending).cloned().collect();
         if runs.is_empty() {
             return Ok(self.inner.shared.status().term);
         }
         let close = Command::Close { at: self.inner.clock.wall(), runs };
-        let commands = values.into_iter().chain([close]).chain(sources).collect();
+        let commands = values.into_iter().chain([close]).chain(notes).collect();
         failpoint!("before-close");
         if mutation::is(Mutation::AcknowledgesProposals) {
             return Ok(self.close_without_waiting(commands, ends));
@@ -250,6 +251,16 @@ fn sources_command(ledger: &Ledger, ends: &[End], mut reported: Vec<(RunId, Vec<
     let closing = BTreeSet::from_iter(ends.iter().filter_map(End::pending).map(|closing| closing.run));
     reported.retain(|(run, all)| closing.contains(run) && all.len() <= SOURCES_MAX && all.iter().all(|it| is_secret_path(&it.path)));
     Some(Command::Secret(SecretCommand::Used(reported)))
+}
+
+/// The same for the ends of runs in containers.
+fn images_command(ledger: &Ledger, ends: &[End], mut reported: Vec<(RunId, String)>) -> Option<Command> {
+    if reported.is_empty() || ledger.level() < CONTAINERS {
+        return None;
+    }
+    let closing = BTreeSet::from_iter(ends.iter().filter_map(End::pending).map(|closing| closing.run));
+    reported.retain(|(run, digest)| closing.contains(run) && is_digest(digest));
+    Some(Command::Images(reported))
 }
 
 fn outcome_of(row: Run) -> Outcome {

@@ -158,9 +158,15 @@ impl EngineState {
 /// Says that no worker can take a run. None if one has it, or will get it.
 fn wait_for_worker(ledger: &Ledger, run: RunId, workers: impl FnOnce() -> Vec<WorkerInfo>) -> Option<String> {
     let spec = ledger.job(ledger.open_run(run).filter(|run| run.assigned.is_none() && !ledger.is_gated(run))?.job)?.spec;
-    if workers().iter().any(|worker| worker.state == WorkerState::Ready && worker.matches(&spec)) {
+    let matching = Vec::from_iter(workers().into_iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&spec)));
+    if matching.iter().any(|worker| worker.runs_kind_of(&spec)) {
         return None;
     }
     let which = if spec.worker_selector.is_empty() { "" } else { " with the labels of `worker_selector`" };
-    Some(format!("no worker{which} takes runs. It is skipped unless one comes within {} minutes", MANUAL_WAIT_MS / 60_000))
+    let kind = match spec.container {
+        Some(_) => " in containers (--containers)",
+        None if matching.is_empty() => "",
+        None => " outside of containers (--run-as)",
+    };
+    Some(format!("no worker{which} takes runs{kind}. It is skipped unless one comes within {} minutes", MANUAL_WAIT_MS / 60_000))
 }

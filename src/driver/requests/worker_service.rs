@@ -161,7 +161,7 @@ impl EngineHandle {
         self.inner.volatile.workers.await_results(*session, retried, self.inner.clock.boot_ms());
         let (keep_ms, kept) = request.keeping.map(|keeping| (keeping.keep_ms, keeping.kept)).unwrap_or_default();
         self.note_keeping(*session, request.data_dir, keep_ms).await?;
-        self.note_accounts(*session, request.data_dir, request.accounts).await?;
+        self.note_accounts(*session, request.data_dir, request.accounts.clone()).await?;
         let heartbeat = Heartbeat {
             cluster: self.inner.cluster,
             ledger: self.inner.shared.current().number(),
@@ -178,7 +178,7 @@ impl EngineHandle {
             level: None,
             findings: Vec::new(),
             secret_files: None,
-            accounts: None,
+            accounts: request.accounts,
         };
         let grant = self.grant(*session, heartbeat).await?;
         self.check_kept(&kept)?;
@@ -212,7 +212,7 @@ impl EngineHandle {
         self.inner.keep(commands).await.map_err(|error| self.refusal(error))
     }
 
-    /// Commits the users of this worker, before it gets runs.
+    /// Commits the users of this worker and its rules for containers, before it gets runs.
     async fn note_accounts(&self, session: SessionId, data_dir: Uuid, accounts: Option<Accounts>) -> Result<(), Refusal> {
         let key = data_dir.to_string();
         if self.inner.shared.current().value(ACCOUNTS, &key) == accounts {

@@ -9,13 +9,14 @@ use crate::state::members::IN_PROCESS;
 use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use chrono_flow_engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use chrono_flow_engine::leases::spared_beats;
+use chrono_flow_engine::placement;
 use chrono_flow_engine::query::refusals;
 use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::level;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::settings::{DRAINED, INVITATION, INVITED_WORKER, REFUSED, REVOKED, WORKER_LABELS};
 use chrono_flow_model::worker::{LabelChange, OWN_WORKER, RefusalCause};
-use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo, limits};
+use chrono_flow_model::{Invitation, InvitedWorker, JobSpec, NotInvited, Warning, WorkerId, WorkerInfo, limits};
 use chrono_flow_platform::tls::authority::Authority;
 use chrono_flow_rpc::offers::Standing;
 use chrono_flow_rpc::services::wire::{OpenSession, Refusal};
@@ -32,6 +33,10 @@ const KEPT_MS: i64 = 7 * 86_400_000;
 impl WorkersApi for EngineHandle {
     fn workers(&self) -> Vec<WorkerInfo> {
         self.inner.workers(&self.inner.shared.current())
+    }
+
+    fn container_warning(&self, job: &JobSpec) -> Option<Warning> {
+        placement::container_warning(&self.inner.shared.current(), job)
     }
 
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {

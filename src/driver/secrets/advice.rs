@@ -21,7 +21,7 @@ pub fn instead_of(inner: &EngineState, job: &JobSpec, name: &str) -> Option<Vec<
     }
     // A worker that is away, or that has yet to come, may bring the file.
     let mut workers = inner.volatile.workers.list(&ledger, inner.is_led(), inner.clock.boot_ms());
-    workers.retain(|worker| worker.matches(job));
+    workers.retain(|worker| worker.matches(job) && worker.runs_kind_of(job));
     if workers.is_empty() || !workers.iter().all(WorkerInfo::is_connected) {
         return None;
     }
@@ -35,8 +35,8 @@ pub fn workers_exposing(ledger: &Ledger, path: &str, folders: &[FolderInfo]) -> 
     let Some(team) = folders_of(path).last() else { return Vec::new() };
     let jobs = Vec::from_iter(folders.iter().map(|folder| format!("{}/job", folder.path)).chain([path.to_owned()]));
     let is_shared = |session: &Session| {
-        // A worker of an earlier release gets no stored secrets.
-        let Some(accounts) = ledger.accounts_of(session) else { return false };
+        // A worker of an earlier release gets no stored secrets. Containers can't read those of each other.
+        let Some(accounts) = ledger.accounts_of(session).filter(|accounts| accounts.run_commands()) else { return false };
         let invited = ledger.invited_worker(&session.worker);
         let can_land = |job: &&String| invited.as_ref().is_none_or(|it| it.limits.allow(job)) && ledger.allows_worker(job, &session.worker);
         let own = jobs.iter().filter(|job| lies_in(job, split(path).0)).filter(can_land);

@@ -96,14 +96,12 @@ impl Turns {
         }
         self.core.staging.hand_back(&Vec::from_iter(self.volatile.workers.stopping().union(&self.drained).copied()));
         if now.boot_ms >= self.ask_back_at_boot_ms {
-            let volatile = self.volatile.clone();
-            let has_started = |run| volatile.runs.has_started(run);
-            if !self.core.stuck(now.wall, has_started).is_empty() {
+            if !self.core.stuck(now.wall, |run| self.volatile.runs.is_under_way(run, &self.ledger)).is_empty() {
                 self.view_fleet(now);
                 self.viewed_until_boot_ms = i64::MIN; // The next view knows the full workers.
             }
-            self.core.staging.ask_again(has_started);
-            self.core.ask_back_stuck(&self.ledger, now.wall, &self.fleet, has_started);
+            self.core.staging.ask_again(|run| self.volatile.runs.has_started(run));
+            self.core.ask_back_stuck(&self.ledger, now.wall, &self.fleet, |run| self.volatile.runs.is_under_way(run, &self.ledger));
             self.ask_back_at_boot_ms = now.boot_ms + self.core.stuck_in_ms(&self.ledger, now.wall);
         }
         let mut batches = Vec::new();

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::{OutputPart, Run, RunId, RunState, UnixMs};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, OutputPart, Run, RunId, RunState, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
 /// Maximum size of output kept in memory for the database. The rest is fetched from the workers.
@@ -22,10 +23,22 @@ pub struct Runs {
 #[derive(Default)]
 struct State {
     started: HashMap<RunId, UnixMs>,
-    /// The reason why the start or the end of a run hangs, as reported by the worker.
-    hanging: HashMap<RunId, String>,
+    hanging: HashMap<RunId, Hang>,
     outputs: HashMap<RunId, Vec<OutputPart>>,
     outputs_bytes: usize,
+}
+
+/// The reason why the start or the end of a run waits, as reported by the worker.
+struct Hang {
+    epoch: Epoch,
+    why: String,
+}
+
+impl Hang {
+    /// Whether the run has ended, or has left that worker. This ledger may lag behind the worker, and so have an earlier epoch.
+    fn is_over(&self, run: RunId, ledger: &Ledger) -> bool {
+        ledger.open_run(run).is_none_or(|run| run.epoch > self.epoch || run.epoch == self.epoch && run.assigned.is_none())
+    }
 }
 
 impl Runs {
@@ -42,17 +55,17 @@ impl Runs {
         }
     }
 
-    pub fn hangs(&self, run: RunId, why: String) {
+    pub fn hangs(&self, run: RunId, epoch: Epoch, why: String) {
         let mut state = self.lock();
-        if state.hanging.len() < HANGING_MAX {
-            state.hanging.insert(run, why);
+        if state.hanging.len() < HANGING_MAX || state.hanging.contains_key(&run) {
+            state.hanging.insert(run, Hang { epoch, why });
         }
     }
 
     /// The runs that have started and can't be ended, with the reasons.
     pub fn stuck(&self) -> Vec<(RunId, String)> {
         let state = self.lock();
-        state.hanging.iter().filter(|(run, _)| state.started.contains_key(run)).map(|(run, why)| (*run, why.clone())).collect()
+        state.hanging.iter().filter(|(run, _)| state.started.contains_key(run)).map(|(run, hang)| (*run, hang.why.clone())).collect()
     }
 
     /// Whether a worker has reported the start of this run.
@@ -60,12 +73,25 @@ impl Runs {
         self.lock().started.contains_key(&run)
     }
 
+    /// Whether a run has started, or waits for its image or its Pod. The worker limits that wait (PROTOCOL E8).
+    pub fn is_under_way(&self, run: RunId, ledger: &Ledger) -> bool {
+        let state = self.lock();
+        if state.started.contains_key(&run) {
+            return true;
+        }
+        let is_waiting = state.hanging.contains_key(&run) && !mutation::is(Mutation::TakesBackPull);
+        drop(state);
+        is_waiting && ledger.has_container(run)
+    }
+
     /// Forgets those of these runs that are not open. A worker may report a start before or after this ledger has the run.
     pub fn ended(&self, runs: impl IntoIterator<Item = RunId>, ledger: &Ledger) {
         let mut state = self.lock();
         for run in runs {
-            if (state.started.contains_key(&run) || state.hanging.contains_key(&run)) && ledger.open_run(run).is_none() {
+            if state.started.contains_key(&run) && ledger.open_run(run).is_none() {
                 state.started.remove(&run);
+            }
+            if state.hanging.get(&run).is_some_and(|hang| hang.is_over(run, ledger)) {
                 state.hanging.remove(&run);
             }
         }
@@ -75,7 +101,7 @@ impl Runs {
     pub fn sweep(&self, ledger: &Ledger) {
         let mut state = self.lock();
         state.started.retain(|run, _| ledger.open_run(*run).is_some());
-        state.hanging.retain(|run, _| ledger.open_run(*run).is_some());
+        state.hanging.retain(|run, hang| !hang.is_over(*run, ledger));
     }
 
     /// Adds the state that the worker has reported to an open run. `is_silent`: the worker does not respond.
@@ -87,7 +113,7 @@ impl Runs {
                 run.state = RunState::Running;
             }
         }
-        run.error = state.hanging.get(&run.id).cloned().or(run.error);
+        run.error = state.hanging.get(&run.id).map(|hang| hang.why.clone()).or(run.error);
         if is_silent && matches!(run.state, RunState::Staged | RunState::Running) {
             run.state = RunState::Unreachable;
         }

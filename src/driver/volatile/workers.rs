@@ -215,7 +215,10 @@ impl Workers {
             let is_drained = has_drained && ledger.is_drained(&session.worker);
             let is_welcome = invited.as_ref().is_none_or(|invited| invited.key.is_some());
             let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !is_drained && is_welcome;
-            let takes_work = is_willing && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
+            // Until the ledger has its `--containers`, the worker would get jobs that it must refuse.
+            let noted = ledger.accounts_of(session).and_then(|accounts| accounts.containers.as_ref());
+            let is_noted = heartbeat.accounts.as_ref().is_none_or(|accounts| accounts.containers.as_ref() == noted);
+            let takes_work = is_willing && is_noted && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
             Some((
                 id,
                 Health {
@@ -364,6 +367,7 @@ impl State {
         };
         let is_quiet = is_heard && !(heartbeat.is_some() && self.leases.is_fresh(session.id, now_boot_ms));
         let quiet = (is_quiet && state != WorkerState::Unreachable).then(|| "it sends no heartbeats, and may be restarting".to_owned());
+        let accounts = ledger.accounts_of(session);
         WorkerInfo {
             id: session.worker.clone(),
             address: session.address.clone(),
@@ -372,6 +376,8 @@ impl State {
             invited: invited.is_some() && revoked.is_none(),
             stay: if invited.is_some() { ledger.stay_of(&session.worker) } else { Stay::Expiring },
             folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
+            containers: accounts.and_then(|accounts| accounts.containers.as_ref()).map(|rules| rules.backend),
+            only_containers: accounts.is_some_and(|accounts| !accounts.run_commands()),
             slots: session.slots,
             running: heartbeat.map_or(0, |heartbeat| heartbeat.running),
             staged: heartbeat.map_or(0, |heartbeat| heartbeat.waiting),

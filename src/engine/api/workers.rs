@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use chrono_flow_model::worker::LabelChange;
-use chrono_flow_model::{Invitation, WorkerId, WorkerInfo};
+use chrono_flow_model::{Invitation, JobSpec, Warning, WorkerId, WorkerInfo};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -11,6 +11,11 @@ use super::requester::Requester;
 #[async_trait]
 pub trait WorkersApi: Send + Sync + 'static {
     fn workers(&self) -> Vec<WorkerInfo>;
+    /// The warning for a job that no worker can run, because of `--containers` and its rules.
+    #[doc(hidden)]
+    fn container_warning(&self, _job: &JobSpec) -> Option<Warning> {
+        None
+    }
     /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError>;
     /// Changes the labels of a worker. The change outlasts its restarts.

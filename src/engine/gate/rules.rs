@@ -374,7 +374,10 @@ impl<'a> Pass<'a> {
                 format!("the worker {worker} is not one of the `workers` in the policy of the job's folder")
             }
             Some(health) if !self.ledger.suits(&demand.spec)(&health.session) => {
-                format!("the worker {worker} has no user for this job (--run-as)")
+                match self.ledger.container_refusal(&demand.spec, &health.session) {
+                    Some(why) => format!("it needs the worker {worker}. There, {why}"),
+                    None => format!("the worker {worker} has no user for this job (--run-as)"),
+                }
             }
             Some(health) if health.level < FLOWS => format!("the version of the worker {worker} was too old for fan-outs"),
             Some(health) if health.level < self.ledger.level_to_run(&demand.spec) => {

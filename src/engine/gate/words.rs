@@ -52,7 +52,7 @@ fn is_waiting(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
     run.assigned.is_none() && run.start_at <= now && ledger.is_gated(run) && !ledger.is_spread(run.id)
 }
 
-/// The wait of a run at the gate, or of one that a policy or `--run-as` keeps from all workers. It names no job of another folder.
+/// The wait of a run at the gate, or of one that a policy or a flag keeps from all workers. It names no job of another folder.
 pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
     let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id))?;
     if ledger.is_held_by_pause(run, now) {
@@ -157,6 +157,9 @@ fn for_policy(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
     }
     let job = ledger.job(run.job)?.spec;
     let Some(worker) = ledger.only_worker(run) else { return lacking_worker(ledger, &job).or_else(|| for_end_of_drain(ledger, &job)) };
+    if let Some(why) = ledger.sessions().find(|it| it.worker == *worker).and_then(|session| ledger.container_refusal(&job, session)) {
+        return Some(wait(WaitKind::OwnWorker, format!("the worker {worker}. There, {why}")));
+    }
     let text = format!("the worker {worker}, which is not one of the `workers` in the policy of the job's folder");
     (!ledger.allows_worker(&job.name, worker)).then(|| wait(WaitKind::Policy, text))
 }

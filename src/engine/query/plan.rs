@@ -109,18 +109,19 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
     };
     let folders: BTreeSet<&str> =
         ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).chain(ledger.folders_with_own_workers()).collect();
-    // By labels, and by the innermost folder that has workers of its own. Both together decide which workers may run a job.
-    let mut groups: HashMap<(BTreeMap<String, String>, Option<String>), Group> = HashMap::new();
+    let has_container_workers = ledger.has_container_workers();
+    // By labels, by the innermost folder that has workers of its own, and by `container`. They decide which workers may run a job.
+    let mut groups: HashMap<_, Group> = HashMap::new();
     let mut all = Load::new();
     for packed in enabled() {
         let Some((job, fires, after)) = coming(ledger, packed, now) else { continue };
         let usual_ms = usual_ms.get(&job.id).copied().unwrap_or(UNKNOWN_MS);
         all.add(&job, &fires, from, after, usual_ms, fires_max);
-        if job.spec.worker_selector.is_empty() && folders.is_empty() {
+        if job.spec.worker_selector.is_empty() && folders.is_empty() && job.spec.container.is_none() && !has_container_workers {
             continue;
         }
         let folder = folders_of(&job.spec.name).find(|folder| folders.contains(*folder));
-        let key = (job.spec.worker_selector.clone(), folder.map(str::to_owned));
+        let key = (job.spec.worker_selector.clone(), folder.map(str::to_owned), job.spec.container.is_some());
         if groups.len() < GROUPS_MAX || groups.contains_key(&key) {
             let new = || Group { job: job.spec.name.to_string(), slots: slots(&job), load: Load::new() };
             groups.entry(key).or_insert_with(new).load.add(&job, &fires, from, after, usual_ms, fires_max);
@@ -129,7 +130,7 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
     let minute = |place: usize| from + place as i64 * MINUTE_MS;
     let mut shortages: Vec<Shortage> = groups
         .into_iter()
-        .map(|((labels, _), Group { job, slots, load })| (labels, job, slots, load.fullest()))
+        .map(|((labels, ..), Group { job, slots, load })| (labels, job, slots, load.fullest()))
         .filter(|(_, _, slots, (_, at_once))| at_once > slots)
         .map(|(labels, job, slots, (place, at_once))| Shortage { labels, job, at: minute(place), at_once, slots })
         .collect();

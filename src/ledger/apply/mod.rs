@@ -116,6 +116,7 @@ impl Ledger {
             Command::Occurrence(command) => self.apply_occurrence(turn, command),
             Command::Secret(command) => self.apply_secret(turn.index, command),
             Command::Timer(command) => self.apply_timer(turn, command),
+            Command::Images(images) => self.note_images(turn.index, images),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.

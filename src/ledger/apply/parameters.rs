@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::runs::image_digest::DIGEST_ENTRY;
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::secrets::split_sources;
 use chrono_flow_model::{Run, RunId};
@@ -27,12 +28,25 @@ impl Ledger {
         let (flow, backfill_id) = (self.membership(run.id).cloned().map(Box::new), self.backfill_of(run.id));
         let (mut parameters, secrets) = split_sources(parameters.unwrap_or_default());
         let key = parameters.remove(KEY_ENTRY);
-        Run { key, parameters, secrets, flow, backfill_id, moved_from: self.moved_from(&run), ..run }
+        let image_digest = parameters.remove(DIGEST_ENTRY);
+        Run { key, parameters, secrets, image_digest, flow, backfill_id, moved_from: self.moved_from(&run), ..run }
     }
 
     pub(super) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
         if self.open.contains_key(&run) || self.waiting_runs.contains_key(&run) {
             self.parameters.insert(run, Arc::new(parameters));
+        }
+        Reply::Done
+    }
+
+    /// Only a run that has ended gets its digest, so no retry or later step inherits it with the parameters.
+    pub(super) fn note_images(&mut self, index: u64, images: Vec<(RunId, String)>) -> Reply {
+        for (run, digest) in images {
+            if self.closed_at(run) == Some(index) {
+                let mut parameters = self.parameters.remove(&run).map(Arc::unwrap_or_clone).unwrap_or_default();
+                parameters.insert(DIGEST_ENTRY.to_owned(), digest);
+                self.parameters.insert(run, Arc::new(parameters));
+            }
         }
         Reply::Done
     }

@@ -195,6 +195,8 @@ pub enum Command {
     Secret(SecretCommand),
     /// Level 7.
     Timer(TimerCommand),
+    /// Level 7. The digests of the images of runs that an earlier command in the same entry has closed.
+    Images(Vec<(RunId, String)>),
 }
 
 /// The commands for calendars, skips, backfills and the last success (PROTOCOL J).

@@ -106,7 +106,7 @@ impl Reader {
             return Ok(());
         }
         // The arguments of a program have no separator that is safe.
-        if form::takes(schema, "array") && name != "exec" && !trim(&text).is_empty() {
+        if form::takes(schema, "array") && !["exec", "args"].contains(&name) && !trim(&text).is_empty() {
             *value = words::list(&text).collect();
             return self.value(schema, name, value, path);
         }

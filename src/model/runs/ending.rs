@@ -52,14 +52,17 @@ pub fn sentence(run: &Run) -> String {
             Some(reason) => format!("It was cancelled, because {}.", because(reason)),
         },
         RunState::Running if is_group => format!("It is running: {}.", run.error.as_deref().unwrap_or("not all its parts have ended")),
-        RunState::Running => format!("It is running on {worker}."),
-        RunState::Staged => format!("{worker} will start it when it is due{cause}."),
+        RunState::Running => format!("It is running on {worker}{cause}."),
+        RunState::Staged if run.error.is_some() => format!("It waits to start on {worker}{cause}."),
+        RunState::Staged => format!("{worker} will start it when it is due."),
         RunState::Queued => match (&run.waits_for, &run.error) {
             (Some(wait), _) => format!("It waits for {}.", wait.text),
             (None, Some(clause)) => format!("{}.", capital(clause)),
             (None, None) => "It waits for a previous run, for a retry, or for a worker.".to_owned(),
         },
         RunState::Unreachable => format!("{worker} does not respond. The command may still be running."),
+        // Only its container is gone.
+        RunState::Lost if run.reason.is_none() && run.error.is_some() => format!("It was lost on {worker}{cause}."),
         RunState::Lost => format!("It was lost with {worker}{cause}."),
         RunState::Skipped => skipped(run),
     }

@@ -3,12 +3,13 @@
 //! - `run`: one attempt, from its decision to its end. `ending`: that end as a sentence. `output`: what the command has printed.
 //! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
 //! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
-//! - `secret_sources`: the secrets that a run has used. `response`: the status that has failed a request.
+//! - `secret_sources`, `image_digest`: the secrets and the image that a run has used. `response`: the status that has failed a request.
 //! - `timer`: a later run, or the delivery of a hook.
 
 pub mod cause;
 pub mod ending;
 pub mod flow;
+pub mod image_digest;
 pub mod output;
 pub mod response;
 pub mod run;

@@ -348,6 +348,10 @@ pub struct Run {
     #[serde(default, with = "outside_ledger", skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<SecretSource>")]
     pub secrets: Vec<SecretSource>,
+    /// The digest of the image that ran, such as `sha256:…`. Only for a job with `container`, and only after the run has ended.
+    #[serde(default, with = "outside_ledger", skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub image_digest: Option<String>,
     /// The place of the run in a flow or a fan-out. null: it belongs to none.
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "Option<Membership>")]
@@ -375,8 +379,8 @@ pub struct Run {
     pub exit_code: Option<i32>,
     /// The signal that ended the command.
     pub signal: Option<i32>,
-    /// The reason for the state, as a text for people. While the run is `staged`: why its start hangs. While it is `running`: the
-    /// processes that can't be killed. In the answer to a manual run: what it waits for.
+    /// The reason for the state, as a text for people. While the run is `staged`: why its start waits, such as a pull. While it is
+    /// `running`: why its end waits, such as a process that can't be killed. In the answer to a manual run: what it waits for.
     pub error: Option<String>,
     /// The thing that the run waits for, if it is a step, a part or in a backfill, or has `locks` or `needs`.
     #[serde(default, with = "outside_ledger")]
@@ -434,6 +438,7 @@ impl Run {
             cpu_ms: None,
             memory_peak_bytes: None,
             secrets: Vec::new(),
+            image_digest: None,
             output_bytes: 0,
             output_truncated: false,
             output_missing: None,

@@ -22,10 +22,11 @@ pub fn places(job_name: &str, name: &str) -> impl Iterator<Item = String> {
     folders_of(job_name).map(move |folder| format!("{folder}/{name}")).chain([name.to_owned()])
 }
 
-/// The names of the secrets in the variables and the request of a job.
+/// The names of the secrets in the variables, the request and the container of a job.
 pub fn named_by(job: &JobSpec) -> BTreeSet<&str> {
     let of_env = job.env.values().filter_map(|value| if let EnvValue::Secret(name) = value { Some(name) } else { None });
-    of_env.chain(job.http.iter().flat_map(|request| request.secret_names())).map(String::as_str).collect()
+    let of_login = job.container.iter().flat_map(|container| &container.login).map(|login| &login.secret);
+    of_env.chain(job.http.iter().flat_map(|request| request.secret_names())).chain(of_login).map(String::as_str).collect()
 }
 
 /// The files in the `--secrets-dir` of a worker. Each heartbeat has them, so they are short hashes of the paths. A format.

@@ -90,6 +90,16 @@ pub enum Mutation {
     KeptRunNotNamed,
     /// PROTOCOL E6: a kept run goes on although the ledger has closed it.
     KeepsClosedRun,
+    /// PROTOCOL E8: a job goes to any worker, with or without `--containers`.
+    ContainersAnywhere,
+    /// PROTOCOL E8: the leader takes back a run whose image is being pulled.
+    TakesBackPull,
+    /// PROTOCOL E8: after a restart, a container with the note `starting` counts as not started.
+    IgnoresStartingNote,
+    /// PROTOCOL E9: after a restart, a run ends although its container is running.
+    ContainerNotTakenOver,
+    /// PROTOCOL E9: a run ends as soon as its back end does not show its container.
+    EndsWithoutProof,
     /// PROTOCOL F1: an older row replaces a newer one.
     UnguardedRow,
     /// PROTOCOL F1: a ledger writes to a database that a later one has claimed.

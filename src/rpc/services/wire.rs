@@ -370,8 +370,11 @@ pub struct Report {
     #[serde(deserialize_with = "if_present")]
     pub values: Vec<(RunId, Values)>,
     /// The secrets of those `runs` that have used some. Set only together with `usage`.
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
+    #[serde(deserialize_with = "if_present")]
     pub secrets: Vec<(RunId, Vec<SecretSource>)>,
+    /// The digests of the images of those `runs` that had a container. Set only together with `usage`.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
+    pub images: Vec<(RunId, String)>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -392,7 +395,8 @@ pub enum RunEvent {
         output: Option<Vec<OutputPart>>,
     },
     /// The start hangs. The text says where, and since when. Reported once, like `Started`, which may follow. After `Started`, it
-    /// means that the end hangs: the text names processes that can't be killed.
+    /// means that the end hangs: the text names processes that can't be killed, or a container whose state is unknown.
+    /// A later text replaces this one, and `Started` clears it.
     Hangs { why: String },
 }
 

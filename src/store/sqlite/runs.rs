@@ -233,7 +233,7 @@ pub(super) fn read(row: &Row<'_>) -> Result<Run> {
     let reason: Option<String> = row.get(9)?;
     let retry_of: Option<Vec<u8>> = row.get(5)?;
     let skipped_count: Option<i64> = row.get(20)?;
-    let (parameters, secrets) = decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?;
+    let (parameters, secrets, image_digest) = decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?;
     Ok(Run {
         id,
         job_id: JobId(row.get(1)?),
@@ -260,6 +260,7 @@ pub(super) fn read(row: &Row<'_>) -> Result<Run> {
         staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters,
         secrets,
+        image_digest,
         flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.get::<_, Option<Vec<u8>>>(28)?.map(|id| uuid(&id).map(RunId)).transpose()?,

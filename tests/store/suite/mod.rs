@@ -195,6 +195,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         cpu_ms: None,
         memory_peak_bytes: None,
         secrets: Vec::new(),
+        image_digest: None,
         started_at: Some(scheduled_at + 3),
         finished_at: Some(scheduled_at + 20),
         exit_code: Some(0),

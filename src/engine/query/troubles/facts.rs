@@ -83,6 +83,8 @@ pub struct Facts {
     pub still_drained: BTreeSet<WorkerId>,
     /// Open runs with processes that can't be killed, each with its worker and the worker's message.
     pub stuck: BTreeSet<(WorkerId, RunId, String)>,
+    /// The same for containers that may still be running (PROTOCOL E9).
+    pub unproven: BTreeSet<(WorkerId, RunId, String)>,
     /// The reason why the clock is not good.
     pub clock: Option<String>,
     /// The number of this ledger, and of the later one that has claimed the database.

@@ -78,6 +78,7 @@ fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
             facts.workers.push(worker("w-2", WorkerState::Draining));
             facts.still_drained.insert(WorkerId("w-2".into()));
         }),
+        ("container_unknown", None, |facts| _ = facts.unproven.insert((WorkerId("w-1".into()), RunId(uuid::Uuid::nil()), "why".into()))),
         ("process_unkillable", None, |facts| _ = facts.stuck.insert((WorkerId("w-1".into()), RunId(uuid::Uuid::nil()), "why".into()))),
         ("worker_clock_off", None, |facts| facts.workers.push(worker("w-2", WorkerState::BadClock))),
         ("database_away", None, |facts| facts.store = Some("connection refused".into())),

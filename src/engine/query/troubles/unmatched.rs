@@ -30,7 +30,8 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     let found = trouble("no_matching_worker", &format!("{lead}: {}", some_names(&names)))
         .means("Their runs wait, as long as `catch_up` allows. Then they are skipped. Timers and deliveries wait without a limit.")
         .advise(
-            "Start a worker with the labels of their `worker_selector` and policy, or change those. With `same_worker`, end the drain.",
+            "Start a worker with the labels of their `worker_selector` and policy, or change those. With `same_worker`, end the drain. \
+             Jobs with `container` need --containers, and such a worker needs --run-as for other jobs.",
         );
     Some(found.concerns(lead, names))
 }

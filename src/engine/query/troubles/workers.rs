@@ -1,5 +1,7 @@
 //! The troubles of workers.
 
+use std::collections::BTreeSet;
+
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::trouble;
 use chrono_flow_model::worker::Stay;
@@ -69,16 +71,26 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
     Some(trouble.about(id))
 }
 
-/// One trouble for each worker, so that many such runs don't hide other troubles.
 pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
-    let all: Vec<_> = facts.stuck.iter().collect();
+    let processes = by_worker("process_unkillable", &facts.stuck).into_iter().map(|trouble| {
+        trouble
+            .means("The run stays open until the process ends, or up to its `lost_after_s`. The worker takes other runs as usual.")
+            .advise("Kill the process as root. If it hangs in the kernel (state D in ps), repair the disk or the mount that it waits for.")
+    });
+    let containers = by_worker("container_unknown", &facts.unproven).into_iter().map(|trouble| {
+        trouble
+            .means("The container may still be running. So its run stays open and holds its locks, up to its `lost_after_s`.")
+            .advise("Check Docker or Podman on the worker. On Kubernetes, check the API server and the node of the Pod.")
+    });
+    processes.chain(containers).collect()
+}
+
+/// One trouble for each worker, so that many such runs don't hide other troubles.
+fn by_worker(code: &'static str, runs: &BTreeSet<(WorkerId, RunId, String)>) -> Vec<Trouble> {
     let of_worker = |runs: &[&(WorkerId, RunId, String)]| {
         let (worker, run, why) = runs[0];
         let more = if runs.len() > 1 { format!(". It has {} such runs", runs.len()) } else { String::new() };
-        trouble("process_unkillable", &format!("run {run} on worker {worker} does not end: {why}{more}"))
-            .about(worker)
-            .means("The run stays open until the process ends, or up to its `lost_after_s`. The worker takes other runs as usual.")
-            .advise("Kill the process as root. If it hangs in the kernel (state D in ps), repair the disk or the mount that it waits for.")
+        trouble(code, &format!("run {run} on worker {worker} does not end: {why}{more}")).about(worker)
     };
-    all.chunk_by(|one, next| one.0 == next.0).map(of_worker).collect()
+    Vec::from_iter(runs).chunk_by(|one, next| one.0 == next.0).map(of_worker).collect()
 }

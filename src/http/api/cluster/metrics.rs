@@ -12,6 +12,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
+use chrono_flow_model::containers::Backend;
 use chrono_flow_model::{BackfillState, LockInfo, Permit, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::telemetry::metrics;
@@ -110,6 +111,9 @@ impl Gauges {
         let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
         let sum = |of: fn(&WorkerInfo) -> u32| ready().map(|worker| f64::from(of(worker))).sum();
         self.by("chrono_flow_workers", "Workers, by state.", "state", counts)?;
+        let backends = [("docker", Backend::Docker), ("podman", Backend::Podman), ("kubernetes", Backend::Kubernetes)];
+        let counts = backends.map(|(name, backend)| (name, ready().filter(|worker| worker.containers == Some(backend)).count() as f64));
+        self.by("chrono_flow_container_workers", "Ready workers with --containers, by back end.", "backend", counts)?;
         self.one(
             "chrono_flow_worker_slots",
             "The slots of all ready workers: how many commands they can run at once.",

@@ -21,13 +21,11 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let items = body.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
     let jobs: Vec<Map<String, Value>> = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
     json::read::<NewJobs>(body, &context.present())?;
-    let may_name_secrets = jobs.iter().any(|job| job.contains_key("env") || job.contains_key("http"));
+    let may_warn = jobs.iter().any(|job| ["env", "http", "container"].iter().any(|field| job.contains_key(*field)))
+        || context.engine.workers().iter().any(|worker| worker.only_containers);
     let warnings = |id| {
-        may_name_secrets
-            .then(|| context.engine.job(id))
-            .into_iter()
-            .flatten()
-            .flat_map(|job| lookup::warnings::of_secrets(&context, &job.spec))
+        let job = may_warn.then(|| context.engine.job(id)).into_iter().flatten();
+        job.flat_map(|job| lookup::warnings::of_secrets(&context, &job.spec).into_iter().chain(context.engine.container_warning(&job.spec)))
     };
     let result = |created: Result<JobId, Problem>| match created {
         Ok(id) => BatchResult { id: Some(id), error: None, warnings: warnings(id).collect() },

@@ -113,6 +113,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let (requester, (current, is_current)) = (context.caller.requester(request.key()?), lookup::load(&context, id).await?);
     check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
+    check_container(&object, Some(&current))?;
     let expected = expected(tags.as_ref(), &object, &current);
     let changed = context.engine.change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester).await?;
     answer_changed(&context, changed, Some(&current.spec.name)).await
@@ -183,6 +184,7 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     let (requester, current) = (context.caller.requester(request.key()?), context.engine.job_named(&name));
     check(&context, &requester, tags.as_ref(), current.as_ref(), is_current)?;
     let spec = job_json::parse(&object, current.as_ref(), context.reading())?;
+    check_container(&object, current.as_ref().filter(|_| !is_create_only))?;
     if is_create_only {
         let created = context.engine.change(JobChange::Create(spec), requester).await;
         return match created {
@@ -222,6 +224,15 @@ fn check(context: &Context, requester: &Requester, tags: Option<&Tags>, current:
         Err(_) if !is_current => Err(EngineError::NoLeader("this controller can't tell which revision the job has".into()).into()),
         checked => checked,
     }
+}
+
+/// A client that does not know `container` would remove it, and the command would then run on the machine of a worker.
+fn check_container(object: &Map<String, Value>, current: Option<&Job>) -> Result<(), Misfit> {
+    if current.is_some_and(|job| job.spec.container.is_some()) && !object.contains_key("container") {
+        let allowed = "a container, or `null` to run the job without one. An older client must be upgraded for this job";
+        return Err(Misfit::value("container", "nothing, although the job runs in a container", allowed));
+    }
+    Ok(())
 }
 
 /// The revision that the client expects, from a header or from the body.

@@ -27,7 +27,10 @@ impl Around for Seen<'_> {
 pub fn of_job(context: &Context, job: &Job, old_name: Option<&str>) -> Vec<Warning> {
     let mut around = context.engine.policies(Some(&policy_warnings::without_blank_parts(&job.spec.name)));
     around.extend(old_name.filter(|old| **old != *job.spec.name).into_iter().flat_map(|old| context.engine.policies(Some(old))));
-    [warnings::of_job(job, &Seen(context), context.now_to_show()), policy_warnings::of_job(&job.spec, old_name, &around)].concat()
+    let mut found = warnings::of_job(job, &Seen(context), context.now_to_show());
+    found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
+    found.extend(context.engine.container_warning(&job.spec));
+    found
 }
 
 pub fn of_secrets(context: &Context, job: &JobSpec) -> Vec<Warning> {

@@ -2,9 +2,9 @@
 
 use chrono_flow_engine::api::Requester;
 use chrono_flow_model::rights::invitation;
-use chrono_flow_model::settings::{DRAINED, INVITATION, WORKER_LABELS};
+use chrono_flow_model::settings::{DRAINED, INVITATION, SECRET, WORKER_LABELS};
 use chrono_flow_model::worker::LabelChange;
-use chrono_flow_model::{Invitation, JobSpec, WorkerId, WorkerInfo, WorkerState};
+use chrono_flow_model::{Invitation, JobSpec, Warning, WorkerId, WorkerInfo, WorkerState};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -18,7 +18,13 @@ impl EngineGuard {
         let (workers, policies) = self.engine.read(|engine| (engine.workers(), engine.policies(Some(&job.name))));
         let is_allowed =
             |worker: &WorkerInfo| invitation::allow(&worker.folders, &job.name) && policies.iter().all(|it| it.allows(&worker.id));
-        workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(job) && is_allowed(worker)).count()
+        let ready = workers.iter().filter(|worker| worker.state == WorkerState::Ready);
+        ready.filter(|worker| worker.matches(job) && worker.runs_kind_of(job) && is_allowed(worker)).count()
+    }
+
+    /// It tells the rules of workers for a folder, so only its editors get it.
+    pub fn container_warning(&self, job: &JobSpec) -> Option<Warning> {
+        self.to_change(SECRET, &job.name).ok()?.container_warning(job).filter(|warning| !warning.is_among(&job.ignore_warnings))
     }
 
     pub async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {

@@ -80,8 +80,8 @@ impl Ledger {
     pub fn workers_for(&self, job: &JobSpec) -> Vec<WorkerId> {
         let newest: BTreeMap<_, _> = self.sessions.values().map(|session| (&session.worker, session)).collect();
         let has_left = |session: &Session| session.ended_at.is_some() && self.stay_of(&session.worker) == Stay::Temporary;
-        // A worker whose `--run-as` has no user for the job gets a part too, so that a mistyped rule can't hide the missing work.
-        let is_allowed = |session: &Session| self.level() < TEAMS || self.allows_worker(&job.name, &session.worker);
+        // A worker whose rules lack the job's user or image gets a part too, so that a mistyped rule can't hide the missing work.
+        let is_allowed = |it: &Session| self.level() < TEAMS || self.allows_worker(&job.name, &it.worker) && self.runs_kind_of(job, it);
         let able = newest.into_values().filter(|it| it.slots > 0 && !has_left(it) && is_allowed(it));
         let mut workers = Vec::from_iter(able.filter(|session| self.matches(job, session)).map(|session| session.worker.clone()));
         for (worker, InvitedWorker { limits, .. }) in self.never_returned() {

@@ -1,4 +1,4 @@
-//! The workers that a job must not or can't use, although they match it: by a policy (PROTOCOL L1), and by their `--run-as`.
+//! The workers that a job must not or can't use, although they match it: by a policy (PROTOCOL L1), `--run-as` and `--containers`.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use chrono_flow_model::level::TEAMS;
 use chrono_flow_model::settings::WORKER_LABELS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::{NAME_LABEL, selects};
-use chrono_flow_model::{Accounts, JobSpec, Policy, WorkerId};
+use chrono_flow_model::{Accounts, JobSpec, Policy, RunId, WorkerId};
 
 impl Ledger {
     /// A ledger with only the workers and the settings. Whoever keeps it holds on to no jobs and runs.
@@ -58,15 +58,43 @@ impl Ledger {
         self.teams.accounts.get(&session.data_dir).map(|accounts| &**accounts)
     }
 
-    /// Tells whether policies and `--run-as` let a worker have the job. If no known worker has a user for it, waiting would not help. Then
-    /// any may have it, and the run fails at once with the reason.
+    /// Whether `--containers`, or the lack of it, lets a worker have the job (PROTOCOL E8).
+    #[doc(hidden)]
+    pub fn runs_kind_of(&self, job: &JobSpec, session: &Session) -> bool {
+        let accounts = self.accounts_of(session);
+        match job.container {
+            _ if mutation::is(Mutation::ContainersAnywhere) => true,
+            Some(_) => accounts.is_some_and(|accounts| accounts.containers.is_some()),
+            None => accounts.is_none_or(Accounts::run_commands),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn has_container_workers(&self) -> bool {
+        self.teams.accounts.values().any(|accounts| accounts.containers.is_some())
+    }
+
+    /// The reason why a worker would refuse the job, by its `--containers` and its rules for them.
+    #[doc(hidden)]
+    pub fn container_refusal(&self, job: &JobSpec, session: &Session) -> Option<String> {
+        self.accounts_of(session).unwrap_or(&Accounts::default()).check_containers(job).err()
+    }
+
+    /// Whether the revision of an open run has `container`.
+    #[doc(hidden)]
+    pub fn has_container(&self, run: RunId) -> bool {
+        self.open_run(run).and_then(|run| run.job(self)).is_some_and(|job| job.unpack().spec.container.is_some())
+    }
+
+    /// Tells whether policies, `--run-as` and `--containers` let a worker have the job. If no known worker has a user for it and allows
+    /// its container, waiting would not help. Then any worker of the right kind may have it, and the run fails at once with the reason.
     #[doc(hidden)]
     pub fn suits<'a>(&'a self, job: &'a JobSpec) -> impl Fn(&Session) -> bool + 'a {
-        let user = job.user.as_deref();
-        let has_user = move |session: &Session| self.accounts_of(session).is_none_or(|accounts| accounts.serve(&job.name, user));
-        let is_allowed = |session: &Session| self.allows_worker(&job.name, &session.worker);
-        let has_home = LazyCell::new(move || self.sessions.values().any(|it| has_user(it) && is_allowed(it) && self.matches(job, it)));
-        move |session| is_allowed(session) && (has_user(session) || !*has_home)
+        let serves = |accounts: &Accounts| accounts.serve(&job.name, job.user.as_deref()) && accounts.check_containers(job).is_ok();
+        let accepts = move |session: &Session| self.accounts_of(session).is_none_or(serves);
+        let is_allowed = |session: &Session| self.allows_worker(&job.name, &session.worker) && self.runs_kind_of(job, session);
+        let has_home = LazyCell::new(move || self.sessions.values().any(|it| is_allowed(it) && accepts(it) && self.matches(job, it)));
+        move |session| is_allowed(session) && (accepts(session) || !*has_home)
     }
 
     /// Whether a worker has the labels of a job, and is invited for its folder.
@@ -80,7 +108,10 @@ impl Ledger {
     #[doc(hidden)]
     pub fn folders_with_own_workers(&self) -> impl Iterator<Item = &str> {
         let of_policies = self.policies().filter(|(_, policy)| !policy.workers.is_empty()).map(|(folder, _)| folder);
-        of_policies.chain(self.teams.accounts.values().flat_map(|accounts| &accounts.rules).map(|(folder, _)| folder.as_str()))
+        let of_users = self.teams.accounts.values().flat_map(|accounts| folders_in(&accounts.rules));
+        let rules = self.teams.accounts.values().flat_map(|accounts| &accounts.containers);
+        let of_containers = rules.flat_map(|it| folders_in(&it.images).chain(folders_in(&it.mounts)).chain(folders_in(&it.networks)));
+        of_policies.chain(of_users).chain(of_containers)
     }
 
     pub(super) fn index_grants(&mut self, worker: WorkerId) {
@@ -105,4 +136,8 @@ impl Ledger {
             }
         }
     }
+}
+
+fn folders_in<T>(rules: &[(String, T)]) -> impl Iterator<Item = &str> {
+    rules.iter().map(|(folder, _)| folder.as_str())
 }

@@ -302,7 +302,7 @@ pub(super) fn read(row: &Row) -> Outcome<Run> {
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
     let reason: Option<&str> = row.try_get(9)?;
     let attempt: i64 = row.try_get(7)?;
-    let (parameters, secrets) = decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?;
+    let (parameters, secrets, image_digest) = decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?;
     Ok(Run {
         id,
         job_id: JobId(row.try_get(1)?),
@@ -329,6 +329,7 @@ pub(super) fn read(row: &Row) -> Outcome<Run> {
         staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters,
         secrets,
+        image_digest,
         flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.try_get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.try_get::<_, Option<Uuid>>(28)?.map(RunId),
