@@ -12,6 +12,7 @@
 //! | `start_time` | C6: a worker's clock is set |
 //! | `dialing` | C8: orders over the connections of a worker |
 //! | `keeping` | D3, E6: runs that outlive their worker |
+//! | `containers` | E8, E9: a container that outlives its worker, behind a back end that loses answers |
 //! | `sealing`, `restoring` | A6, F8: settings in the database, and a ledger that begins from a backup |
 //! | `recording` | F1, F2, F4: from the ledger into the database |
 //! | `members` | G1, H1: controllers with a wiped disk or a bad clock |
@@ -32,6 +33,7 @@
 mod check;
 
 mod calendars;
+mod containers;
 mod deciding;
 mod dialing;
 mod flows;
