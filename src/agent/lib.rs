@@ -4,15 +4,16 @@
 //! controllers ◄──► cluster       sessions, orders and reports; on the surrounding runtime
 //!                    │ requests        ▲ status, reports
 //!                  driver        one thread with its own runtime; carries out what the pure table in runs decides
-//!                    │ spawn, stop, lease
-//!                  guardian      a separate process; starts and kills the commands
+//!                    │ executor: prepare, start, stop, release, lease
+//!                    ├─ guardian      a separate process; starts and kills commands and requests
+//!                    └─ containers    a task for each run; calls Docker, Podman or Kubernetes
 //! ```
 //!
 //! - On disk: `datadir` is the locked directory, `journal` the record of runs, and `recover` reads it after a restart. `output` keeps what
 //!   commands print.
 //! - `users`: the users that commands run as. `privileges`: leaves the right to become them to the guardian.
 //! - `http_request`: sends the request of an HTTP job. `open_files`: how many can wait at once.
-//! - `fuzz`: entry points for the fuzz targets.
+//! - `config`: the settings. `fuzz`: entry points for the fuzz targets.
 //!
 //! Guarantees (PROTOCOL C, D1, E):
 //! - A run starts at most once under one epoch, and only with a valid session, term and permit.
@@ -32,8 +33,11 @@ pub mod recover;
 pub mod runs;
 
 pub mod cluster;
+mod config;
+pub mod containers;
 mod datadir;
 mod driver;
+mod executor;
 pub mod http_request;
 mod journal;
 mod open_files;
@@ -41,8 +45,6 @@ mod output;
 mod privileges;
 mod users;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,8 +53,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use chrono_flow_model::Accounts;
 use chrono_flow_model::limits::WORKER_SLOTS_MAX;
-use chrono_flow_model::{Accounts, WorkerId};
 use chrono_flow_rpc::link::{Dial, Io, Purpose};
 use chrono_flow_rpc::services::wire::INLINE_OUTPUT_BYTES_MAX;
 
@@ -63,8 +65,10 @@ use cluster::calls::Caller;
 use cluster::links::Links;
 use cluster::rpc_link::RpcLink;
 use cluster::service::Server;
+use containers::{Containers, Notes};
 use datadir::DataDir;
 use driver::{Driver, Parts};
+use executor::Processes;
 use guardian::{Guardian, Predecessors, Waiting};
 use journal::{Journal, Owner};
 use output::joblog::JobLog;
@@ -75,6 +79,7 @@ use runs::{Limits, Runs};
 pub use cluster::reports::ReportQueue;
 pub use cluster::requests::{AgentRequest, AgentStatus, PendingReply, SessionRequest};
 pub use cluster::session::{AgentContext, GrantWish};
+pub use config::{AgentConfig, ContainerConfig, Endpoint, Extras, PodConfig};
 pub use output::buffer::read_spooled;
 pub use output::joblog::OUTPUT_TARGET;
 pub use privileges::{begin, begin_with};
@@ -92,29 +97,6 @@ const STOP_WAIT: Duration = Duration::from_secs(15);
 
 /// How long the driver's thread waits for its background tasks.
 const RUNTIME_WAIT: Duration = Duration::from_secs(5);
-
-/// The settings of an agent.
-#[derive(Clone, Debug)]
-pub struct AgentConfig {
-    pub worker: WorkerId,
-    /// The agent locks this directory, and creates it if necessary.
-    pub data_dir: PathBuf,
-    /// The address at which this worker listens. Empty if it only dials out.
-    pub address: String,
-    pub labels: BTreeMap<String, String>,
-    /// Maximum number of concurrent commands.
-    pub slots: u32,
-    /// The `chrono-flow` executable, for the guardian.
-    pub guardian_exe: PathBuf,
-    /// The directory with the secrets that jobs name.
-    pub secrets_dir: Option<PathBuf>,
-    /// How long runs may continue after a call of `drain`.
-    pub drain_ms: u64,
-    /// Commands outlive the agent for so long. 0: they end with it.
-    pub keep_runs_ms: u64,
-    /// Maximum size of output that waits for the database.
-    pub spool_bytes_max: u64,
-}
 
 /// A running agent. If it is dropped without `stop`, its commands are killed or kept, as after a crash.
 pub struct Agent {
@@ -139,14 +121,14 @@ impl Agent {
 
     /// Like `start`, with a guardian that is already running (see [`begin`]).
     pub async fn start_with(guardian: Waiting, config: AgentConfig, controllers: Vec<String>, dial: Arc<dyn Dial>) -> Result<Agent> {
-        Agent::start_with_requests(guardian, config, 0, controllers, dial).await
+        Agent::start_with_extras(guardian, config, Extras::default(), controllers, dial).await
     }
 
-    /// Like `start_with`, but up to `requests_max` HTTP requests wait for their servers without a slot.
-    pub async fn start_with_requests(
+    /// Like `start_with`, with further settings.
+    pub async fn start_with_extras(
         guardian: Waiting,
         config: AgentConfig,
-        requests_max: u32,
+        extras: Extras,
         controllers: Vec<String>,
         dial: Arc<dyn Dial>,
     ) -> Result<Agent> {
@@ -164,11 +146,13 @@ impl Agent {
         let grant_wish = Arc::new(GrantWish::default());
         let data_dir_id = data_dir.id;
         let (ready, is_ready) = oneshot::channel();
-        let accounts = Some(Accounts { own: users::own_name(), rules: guardian.run_as.clone(), containers: None });
+        let containers = extras.containers.as_ref().map(|containers| containers.rules.clone());
+        let accounts = Accounts { own: users::own_name(), rules: guardian.run_as.clone(), containers };
         let life = Life {
             guardian,
             config: config.clone(),
-            requests_max,
+            extras,
+            accounts: accounts.clone(),
             data_dir,
             requests: waiting_requests,
             report_queue: report_queue.clone(),
@@ -195,7 +179,7 @@ impl Agent {
             address: config.address,
             labels: config.labels,
             slots: config.slots,
-            accounts,
+            accounts: Some(accounts),
         };
         let shared = Arc::new(AgentContext {
             caller,
@@ -302,7 +286,8 @@ impl Drop for Agent {
 struct Life {
     guardian: Waiting,
     config: AgentConfig,
-    requests_max: u32,
+    extras: Extras,
+    accounts: Accounts,
     data_dir: DataDir,
     requests: mpsc::Receiver<AgentRequest>,
     report_queue: Arc<ReportQueue>,
@@ -332,9 +317,13 @@ impl Life {
     }
 
     fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, Driver)>) {
-        let Life { guardian, config, requests_max, data_dir, requests, report_queue, status, grant_wish } = self;
+        let Life { guardian, config, extras, accounts, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
             let owner = Owner { data_dir: data_dir.id, boot: journal::boot_id()? };
+            let notes = Notes::of(&data_dir.path);
+            let left = notes.read(accounts.containers.as_ref().map(|rules| rules.backend))?;
+            let containers =
+                extras.containers.map(|containers| Containers::new(containers, &config, &accounts.rules, notes)).transpose()?;
             // When the guardian is ready, no earlier command is running, except kept ones.
             let mut launched = guardian.begin(&data_dir.path)?;
             let mut replay = journal::replay(&data_dir.path, owner)?;
@@ -356,40 +345,24 @@ impl Life {
             // The guardian keeps the original limit. It has the pipes of kept runs.
             let original = open_files::limit();
             let raised = open_files::raise_limit();
-            runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots).min(requests_max));
+            runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots).min(extras.requests_max));
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
             let entered = runtime.enter();
             let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;
             inherited.retain(|_| !replay.is_of_other_boot); // Files with results are not synced.
             let restored: Vec<_> = inherited.iter().map(|run| past.take_over(run.kept.run, &run.kept.job, &mut runs)).collect();
+            let places: Vec<_> = left.iter().map(|note| past.take_over_container(driver::timer::now(), &note.kept, &mut runs)).collect();
             let mut remains = OnThisMachine { kill: |pid, since| launched.kill_leftover(pid, since), spool: &mut spool };
             recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, driver::timer::now())?;
             if keep_ms > 0 {
                 let kept = Predecessors::register(&data_dir.path).and_then(|fds| launched.keep(keep_ms, fds));
                 kept.with_context(|| format!("can't create a socket in {}, which --keep-runs-s needs", data_dir.path.display()))?;
             }
-            let mut driver = {
-                let enforced = launched.enforced();
-                let (guardian, notices) = launched.attach().context("can't talk to the guardian")?;
-                Driver::new(Parts {
-                    worker: config.worker,
-                    secrets_dir: config.secrets_dir,
-                    enforced,
-                    runs,
-                    journal,
-                    replay,
-                    spool,
-                    guardian,
-                    notices,
-                    predecessors,
-                    keep_ms,
-                    requests,
-                    report_queue,
-                    status,
-                    grant_wish,
-                    log,
-                })?
-            };
+            let processes = Processes::new(&config, launched, predecessors, log.clone())?;
+            let parts =
+                Parts { accounts, runs, journal, replay, spool, processes, containers, requests, report_queue, status, grant_wish, log };
+            let mut driver = Driver::new(parts)?;
+            left.into_iter().zip(places).for_each(|(note, restored)| driver.take_over_container(note, restored));
             inherited.into_iter().zip(restored).try_for_each(|(run, restored)| driver.take_over(run, restored))?;
             drop(entered);
             Ok((runtime, driver))
@@ -429,8 +402,9 @@ fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
         output: Some(vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![0; bytes] }]),
         spooled_bytes: 0,
         usage: None,
+        image: None,
         secrets: Vec::new(),
-        values: BTreeMap::new(),
+        values: Default::default(),
         is_awaited: false,
         is_blocking: true,
     })

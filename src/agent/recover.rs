@@ -1,6 +1,6 @@
 //! Recovers runs after a restart of the worker (PROTOCOL E2). Runs that surely did not start are reported as such. Runs that may have
 //! started are killed and reported as lost. Runs that have ended are reported again. Nothing is started from the journal.
-//! Runs that a guardian has kept go on (E6).
+//! Runs that a guardian has kept go on (E6), and so do containers (E8).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use chrono_flow_model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunSta
 use super::guardian::Leftover;
 use super::output::buffer;
 use super::output::spool::Spool;
-use super::runs::{Captured, Ended, KeptJob, Launch, Now, Record, Runs, Token};
+use super::runs::{Captured, ContainerStage, Ended, KeptContainer, KeptJob, Launch, Now, Record, Runs, Token};
 
 /// The combined records of a journal.
 #[derive(Default)]
@@ -66,10 +66,37 @@ impl Past {
     pub fn take_over(&mut self, run: RunId, job: &KeptJob, runs: &mut Runs) -> Option<(Token, Arc<Launch>)> {
         let PastRun::MaybeStarted { epoch, origin, .. } = self.runs.get(&run)? else { return None };
         let restored = runs.restore_kept(run, *epoch, origin.clone(), job);
-        runs.found_secrets(restored.0, self.secrets.remove(&run).unwrap_or_default());
+        self.keep(run, restored.0, runs);
+        Some(restored)
+    }
+
+    /// Moves the run of a container into the table. None if it has ended, or has surely not started. The note of a container is synced, so
+    /// it counts more than the journal.
+    #[doc(hidden)]
+    pub fn take_over_container(&mut self, now: Now, kept: &KeptContainer, runs: &mut Runs) -> Option<(Token, Arc<Launch>)> {
+        let KeptContainer { run, epoch, stage, .. } = *kept;
+        let is_settled = match self.runs.get(&run) {
+            Some(PastRun::Ended { .. }) => true,
+            Some(PastRun::Revoked { epoch: known }) => *known >= epoch,
+            Some(PastRun::Accepted { epoch: known, .. } | PastRun::MaybeStarted { epoch: known, .. }) => *known > epoch,
+            None => stage == ContainerStage::Preparing || self.kept.contains(&run),
+        };
+        if is_settled || stage == ContainerStage::Over || mutation::is(Mutation::ContainerNotTakenOver) {
+            return None;
+        }
+        if stage == ContainerStage::Preparing || mutation::is(Mutation::IgnoresStartingNote) {
+            self.runs.insert(run, PastRun::Revoked { epoch });
+            return None;
+        }
+        let restored = runs.restore_container(now, kept)?;
+        self.keep(run, restored.0, runs);
+        Some(restored)
+    }
+
+    fn keep(&mut self, run: RunId, token: Token, runs: &mut Runs) {
+        runs.found_secrets(token, self.secrets.remove(&run).unwrap_or_default());
         self.runs.remove(&run);
         self.kept.insert(run);
-        Some(restored)
     }
 
     /// Adds a record. A record that was copied to a newer file has no new information, and changes nothing.
@@ -135,6 +162,11 @@ impl Past {
             Record::Acknowledged { run, closed_at } => {
                 if let Some(PastRun::Ended { closed_at: known, .. }) = self.runs.get_mut(&run) {
                     *known = Some(closed_at);
+                }
+            }
+            Record::Image { run, digest } => {
+                if let Some(PastRun::Ended { ended, .. }) = self.runs.get_mut(&run) {
+                    Arc::make_mut(ended).image = Some(digest);
                 }
             }
             Record::NotWhole => self.lacks_records = true,
@@ -278,6 +310,7 @@ fn lose(
         output: captured.inline,
         spooled_bytes: captured.spooled_bytes,
         usage: None,
+        image: None,
         secrets: Vec::new(),
         values: Values::new(),
         is_awaited: false,

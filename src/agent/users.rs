@@ -5,7 +5,7 @@
 
 use std::ffi::{CStr, CString, c_char};
 use std::mem::MaybeUninit;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use rustix::thread::{CapabilitySet, capabilities};
 
@@ -118,13 +118,13 @@ pub struct Users {
     own: String,
     /// Whether this process can change the user. If not, all commands run as its own user.
     pub can_change: bool,
-    rules: Vec<(String, Rc<User>)>,
+    rules: Vec<(String, Arc<User>)>,
 }
 
 impl Users {
     /// Looks up the users in the rules.
     pub fn of(rules: &[RunAs]) -> Result<Users, String> {
-        let rule = |(folder, user): &RunAs| Ok((folder.clone(), Rc::new(User::named(user)?)));
+        let rule = |(folder, user): &RunAs| Ok((folder.clone(), Arc::new(User::named(user)?)));
         Ok(Users { own: own_name(), can_change: can_become_others(), rules: rules.iter().map(rule).collect::<Result<_, String>>()? })
     }
 
@@ -138,7 +138,7 @@ impl Users {
     }
 
     /// The user for a job. None for the user of this process. The error explains why the job can't run here.
-    pub fn of_job(&self, job: &JobSpec) -> Result<Option<Rc<User>>, String> {
+    pub fn of_job(&self, job: &JobSpec) -> Result<Option<Arc<User>>, String> {
         let wanted = job.user.as_deref();
         if self.rules.is_empty() {
             return match wanted {
@@ -168,8 +168,8 @@ impl Users {
 mod tests {
     use super::*;
 
-    fn user(name: &str) -> Rc<User> {
-        Rc::new(User { name: name.into(), uid: 1, gid: 1, groups: vec![1], home: "/".into(), shell: "/bin/sh".into() })
+    fn user(name: &str) -> Arc<User> {
+        Arc::new(User { name: name.into(), uid: 1, gid: 1, groups: vec![1], home: "/".into(), shell: "/bin/sh".into() })
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use chrono_flow_client::cli::values;
 
+use super::container_flags::ContainerFlags;
+
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum LogFormat {
     #[default]
@@ -164,7 +166,7 @@ pub struct Flags {
     #[command(flatten)]
     pub(super) database: DatabaseFlags,
 
-    /// How many commands run at once. Others wait. [default: 64]
+    /// How many commands run at once. Others wait. With 0 and --rpc-listen, a server leaves all jobs to its workers. [default: 64]
     #[arg(long, env = "CHRONO_FLOW_SLOTS", value_name = "N")]
     pub(super) slots: Option<u32>,
 
@@ -235,7 +237,7 @@ pub struct Flags {
     pub(super) drain_s: Option<u64>,
 
     /// How long running commands outlive this process after SIGTERM or a crash, in seconds. The next process in the data directory takes
-    /// them over. [default: 0]
+    /// them over. [default: 0, or 30 with --containers kubernetes]
     #[arg(long, env = "CHRONO_FLOW_KEEP_RUNS_S", value_name = "S", value_parser = values::seconds)]
     pub(super) keep_runs_s: Option<u64>,
 
@@ -262,6 +264,9 @@ pub struct Flags {
     /// The size limit of all jobs together. At this limit, no job can be added or made larger. [default: 512]
     #[arg(long, env = "CHRONO_FLOW_MAX_JOBS_MIB", value_name = "MIB")]
     pub(super) max_jobs_mib: Option<u32>,
+
+    #[command(flatten)]
+    pub(super) containers: ContainerFlags,
 }
 
 /// How the database is reached.

@@ -4,9 +4,13 @@
 //! - `client`: the client commands, with `restore`. `mistakes` suggests the right command for an unknown one.
 //! - `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
 //!   commands.
+//! - `container_flags` and `container_settings`: the same for containers.
 
 pub mod client;
 mod commands;
+mod container_flags;
+#[cfg(target_os = "linux")]
+mod container_settings;
 mod flags;
 mod mistakes;
 mod restore;

@@ -7,6 +7,7 @@ use crate::config::{
     CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, Execution, HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig,
     Secrets, Setuid, StandaloneConfig, WORKER_LISTEN_DEFAULT, WorkerConfig,
 };
+use chrono_flow_agent::Extras;
 use chrono_flow_driver::EngineConfig;
 use chrono_flow_driver::notify;
 use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
@@ -51,9 +52,11 @@ impl Flags {
         self.log_format == LogFormat::Json
     }
 
-    /// The number of HTTP requests that may wait without a slot. `--slots` alone may be meant to protect a slow server.
-    pub fn requests_max(&self) -> u32 {
-        self.requests.unwrap_or(if self.slots.is_some() { 0 } else { REQUESTS_MAX })
+    /// Like `config`, with the settings that a `Config` lacks.
+    pub(crate) fn settings(self, secrets: Secrets) -> Result<(Extras, Config), String> {
+        // `--slots` alone may be meant to protect a slow server.
+        let requests_max = self.requests.unwrap_or(if self.slots.is_some() { 0 } else { REQUESTS_MAX });
+        Ok((Extras { requests_max, containers: self.container_config()? }, self.config(secrets)?))
     }
 
     /// A side effect of these flags, for the log.
@@ -88,6 +91,12 @@ impl Flags {
     fn standalone(self) -> Result<Config, String> {
         self.refuse("needs --role", &[&self.of_cluster()[..], &self.of_controller()[..], &self.of_worker_alone()[..]].concat())?;
         self.refuse("needs --rpc-listen", &[("rpc-advertise", self.rpc_advertise.is_some() && self.rpc_listen.is_none())])?;
+        if self.slots == Some(0) && self.rpc_listen.is_some() {
+            // The systemd unit sets the two times.
+            let unused =
+                self.of_execution().map(|(flag, is_given)| (flag, is_given && !matches!(flag, "slots" | "drain-s" | "keep-runs-s")));
+            self.refuse("has no effect with --slots 0, because this server runs no jobs. Give it to a worker", &unused)?;
+        }
         Ok(Config::Standalone(StandaloneConfig {
             data_dir: self.data_dir.clone().unwrap_or_else(|| "./chrono-flow-data/standalone".into()),
             http: self.http(),
@@ -232,7 +241,7 @@ impl Flags {
             slots: self.slots.unwrap_or(limits::WORKER_SLOTS_DEFAULT),
             labels: self.labels.iter().cloned().collect::<BTreeMap<_, _>>(),
             drain_s: self.drain_s.unwrap_or(DRAIN_S_DEFAULT),
-            keep_runs_s: self.keep_runs_s.unwrap_or(0),
+            keep_runs_s: self.keep_runs_s.unwrap_or(self.containers.keep_runs_s()),
             run_as: self.run_as.clone(),
             user: self.user.clone(),
             setuid: match (self.no_new_privileges, self.allow_setuid) {
@@ -309,8 +318,9 @@ impl Flags {
         ]
     }
 
-    fn of_execution(&self) -> [(&'static str, bool); 9] {
+    fn of_execution(&self) -> [(&'static str, bool); 10] {
         [
+            ("containers", self.containers.backend.is_some()),
             ("slots", self.slots.is_some()),
             ("requests", self.requests.is_some()),
             ("label", !self.labels.is_empty()),
@@ -323,7 +333,7 @@ impl Flags {
         ]
     }
 
-    fn refuse(&self, why: &str, flags: &[(&str, bool)]) -> Result<(), String> {
+    pub(super) fn refuse(&self, why: &str, flags: &[(&str, bool)]) -> Result<(), String> {
         match flags.iter().find(|(_, is_given)| *is_given) {
             None => Ok(()),
             Some((flag, _)) => {
@@ -455,6 +465,7 @@ mod tests {
             "--database-url (or CHRONO_FLOW_DATABASE_URL) is not a flag of a worker"
         );
         assert_eq!(says(&["--role", "controller", "--slots", "3"]), "--slots (or CHRONO_FLOW_SLOTS) is not a flag of a controller");
+        assert!(says(&["--rpc-listen", "a:1", "--slots", "0", "--run-as", "/=nobody"]).contains("has no effect with --slots 0"));
         assert!(says(&["--role", "boss"]).contains("allowed: controller, worker"));
         assert!(says(&["--role", "controller"]).starts_with("--node-id is missing"));
         let twice = ["--role", "controller", "--node-id", "1", "--cluster", "1=a:1,1=b:1", "--database-url", "postgres://x"];

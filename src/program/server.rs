@@ -69,9 +69,9 @@ pub fn run() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     telemetry::start(cli.flags.logs_json());
-    let (requests_max, notice) = (cli.flags.requests_max(), cli.flags.notice());
-    let config = match cli.flags.config(secrets) {
-        Ok(config) => config,
+    let notice = cli.flags.notice();
+    let (extras, config) = match cli.flags.settings(secrets) {
+        Ok(settings) => settings,
         Err(wrong) => return wrong_usage(&wrong),
     };
     notice.inspect(|notice| log::info!("{notice}"));
@@ -79,12 +79,12 @@ pub fn run() -> ExitCode {
         memory::prefer_speed();
     }
     let ended = match config {
-        Config::Standalone(config) => standalone::run_with_requests(config, requests_max),
+        Config::Standalone(config) => standalone::run_with_extras(config, extras),
         Config::Controller(config) => {
             config.database.warnings().iter().for_each(|warning| log::warn!("{warning}"));
             controller::run(config)
         }
-        Config::Worker(config) => worker::run_with_requests(config, requests_max),
+        Config::Worker(config) => worker::run_with_extras(config, extras),
     };
     match ended {
         Ok(()) => ExitCode::SUCCESS,
@@ -99,7 +99,7 @@ fn request_reload(pid: i32, secrets: Secrets) -> ExitCode {
     privacy::hide_memory(); // Its variables may have secrets.
     tell(reload::request(pid, |arguments| {
         let first_line = |error: clap::Error| error.to_string().trim_start_matches("error: ").lines().take(1).collect::<String>();
-        server_flags(&arguments).map_err(first_line)?.config(secrets).map(drop)
+        server_flags(&arguments).map_err(first_line)?.settings(secrets).map(drop)
     }))
 }
 

@@ -106,6 +106,7 @@ impl Caller {
             usage: Vec::new(),
             values: Vec::new(),
             secrets: Vec::new(),
+            images: Vec::new(),
         })
     }
 

@@ -252,7 +252,8 @@ async fn send(links: &Links, shared: &AgentContext, session: SessionId, ended: &
     let Some(report) = shared.report(session, reports(ended)) else { return Err(Missed::NotConnected) };
     let values = ended.iter().filter(|ended| !ended.values.is_empty()).map(|ended| (ended.run, ended.values.clone())).collect();
     let secrets = ended.iter().filter(|ended| !ended.secrets.is_empty()).map(|ended| (ended.run, ended.secrets.clone())).collect();
-    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), values, secrets, ..report }).await
+    let images = ended.iter().filter_map(|ended| Some((ended.run, ended.image.clone()?))).collect();
+    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), values, secrets, images, ..report }).await
 }
 
 #[cfg(test)]

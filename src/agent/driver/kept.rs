@@ -26,29 +26,22 @@ impl Driver {
         let (Inherited { kept, pipes, backlog, events }, now_us) = (inherited, timer::now().boot_us);
         let run = kept.run;
         let Some((token, launch)) = restored else {
-            self.order_kept(run, KeptOrder::Release { run });
+            self.parts.processes.order_kept(run, KeptOrder::Release { run });
             return Ok(());
         };
         self.parts.log.event(&launch.origin.job_name, run, || "taken over after a restart".into());
+        let output = Output::resume(&mut self.parts.spool, run, kept.job.max_output_bytes.into(), kept.output, &backlog);
         let mut live = LiveRun {
-            late_us: 0,
-            asked_at_us: now_us,
-            log: self.parts.log.clone(),
-            is_start_said: true,
             mask: Mask::resume(kept.secrets, kept.mask),
             report: kept.job.is_request.then(http_request::Report::default),
-            output: Output::resume(&mut self.parts.spool, run, kept.job.max_output_bytes.into(), kept.output, &backlog),
-            lines: Lines::new(&self.parts.log, &launch.origin.job_name, run, now_us),
-            readable: None,
-            launch,
             has_gap: kept.has_gap,
             has_pipes: pipes.is_some(),
-            waits_for_processes: true,
+            ..LiveRun::new(launch, output, &self.parts.log, now_us)
         };
         backlog.iter().for_each(|part| live.show(now_us, part.stream, &part.bytes));
         self.live.insert(token, live);
         if let Some(pipes) = pipes {
-            self.capture.watch(token, pipes, true).context("can't watch pipes")?;
+            self.parts.processes.capture.watch(token, pipes, true).context("can't watch pipes")?;
         }
         events.into_iter().for_each(|event| self.kept_event(run, event));
         Ok(())
@@ -62,24 +55,15 @@ impl Driver {
         self.parts.runs.kept_event(timer::now(), token, event);
     }
 
-    /// Sends an order to the guardian that keeps this run. Returns false if the run is not kept.
-    pub(super) fn order_kept(&mut self, run: RunId, order: KeptOrder) -> bool {
-        match self.parts.predecessors.order(run, order) {
-            Some(_) if self.parts.keep_ms == 0 => return false,
-            Some(order) => self.parts.guardian.order_kept(order),
-            None => {}
-        }
-        true
-    }
-
     /// Stores all output, and leaves the runs to their guardians.
     pub(super) async fn hand_over(mut self) -> Result<()> {
-        if !self.spawns.is_empty() {
+        self.leave_containers().await;
+        if !self.parts.processes.spawns.is_empty() {
             // The journal should say whether these runs have started. This does nothing to those that have.
-            self.live.keys().for_each(|token| self.parts.guardian.give_up(*token));
+            self.live.keys().for_each(|token| self.parts.processes.guardian.give_up(*token));
         }
         let until = tokio::time::Instant::now() + STARTS_WAIT;
-        while let Ok(Some((token, result))) = tokio::time::timeout_at(until, self.spawns.next()).await {
+        while let Ok(Some((token, result))) = tokio::time::timeout_at(until, self.parts.processes.spawns.next()).await {
             self.spawned(token, result)?;
         }
         self.act()?;
@@ -87,9 +71,9 @@ impl Driver {
             let (run, mask) = (live.launch.run, live.mask.map(|mask| mask.state).unwrap_or_default());
             let output = live.output.suspend(&mut self.parts.spool);
             live.lines.into_iter().for_each(Lines::finish);
-            self.order_kept(run, KeptOrder::Suspend { run, mask, output });
+            self.parts.processes.order_kept(run, KeptOrder::Suspend { run, mask, output });
         }
-        tokio::join!(self.parts.guardian.leave(), self.parts.predecessors.end(KeptOrder::Leave));
+        tokio::join!(self.parts.processes.guardian.leave(), self.parts.processes.predecessors.end(KeptOrder::Leave));
         Ok(())
     }
 }

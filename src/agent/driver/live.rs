@@ -36,6 +36,25 @@ pub struct LiveRun {
 }
 
 impl LiveRun {
+    /// A run without secrets and pipes, which has started before this process.
+    pub fn new(launch: Arc<Launch>, output: Output, log: &JobLog, now_us: i64) -> LiveRun {
+        LiveRun {
+            late_us: 0,
+            asked_at_us: now_us,
+            log: log.clone(),
+            is_start_said: true,
+            mask: None,
+            report: None,
+            output,
+            lines: Lines::new(log, &launch.origin.job_name, launch.run, now_us),
+            readable: None,
+            launch,
+            has_gap: false,
+            has_pipes: false,
+            waits_for_processes: true,
+        }
+    }
+
     /// Logs the start once. Output can arrive before the guardian's reply.
     pub fn say_started(&mut self, now_us: i64) {
         if !std::mem::replace(&mut self.is_start_said, true) {

@@ -1,4 +1,4 @@
-//! The agent's main thread. It owns the run table, the journal, the spool, the pipes and the handle of the guardian. In each turn, it waits
+//! The agent's main thread. It owns the run table, the journal, the spool, and the executors. In each turn, it waits
 //! for events, passes them to the run table, and carries out the actions that the table returns.
 //!
 //! A turn writes all journal records with one call, before it carries out what they announce, and before it sends any reply.
@@ -6,37 +6,38 @@
 //! The thread has its own runtime, so nothing else in the process delays a start. It blocks only for file writes to the page cache.
 //! `agent::cluster` does the network IO on the surrounding runtime.
 //!
-//! - `processes`: starts commands by the guardian, and handles their ends. `environment`: their variables.
+//! - `processes` and `containers` handle the news of the two executors.
 //! - `live`: the output and the log lines of a live run. `timer`: wakes the thread on time.
 //! - `kept`: takes runs over from the last process, and hands them over to the next one.
 
-mod environment;
+mod containers;
 mod kept;
 mod live;
 mod processes;
 pub(super) mod timer;
 
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::StreamExt;
 use tokio::sync::{mpsc, watch};
 
 use crate::cluster::reports::ReportQueue;
 use crate::cluster::requests::{self, AgentRequest, AgentStatus, OutputSource, PendingReply, Reply};
 use crate::cluster::session::GrantWish;
-use crate::guardian::{self, Guardian, KeptOrder, Notice, Predecessors};
+use crate::containers::{Containers, News};
+use crate::executor::{Executor, Lease, Processes, SpawnResult, StartOrder};
+use crate::guardian::{KeptOrder, Notice};
+use crate::http_request;
 use crate::journal::{Journal, Replay};
-use crate::output::buffer;
-use crate::output::capture::{Capture, Event};
+use crate::output::buffer::{self, Output};
+use crate::output::capture::Event;
 use crate::output::joblog::JobLog;
 use crate::output::spool::Spool;
-use crate::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, Token};
+use crate::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, SpawnFailure, Token};
 use chrono_flow_model::failpoint;
-use chrono_flow_model::secrets::SecretSource;
-use chrono_flow_model::{OutputPart, RunId, RunState, WorkerId};
+use chrono_flow_model::{Accounts, OutputPart, RunId, RunState};
 use chrono_flow_platform::os::clock;
 use chrono_flow_rpc::services::wire::{ReadOutput, Refusal};
 
@@ -56,40 +57,29 @@ const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
 /// The parts of a driver.
 pub struct Parts {
-    pub worker: WorkerId,
+    pub accounts: Accounts,
     pub runs: Runs,
     pub journal: Journal,
     /// Old journal files. They are removed when their relevant records are written again.
     pub replay: Replay,
     pub spool: Spool,
-    pub guardian: Guardian,
-    pub predecessors: Predecessors,
-    /// Commands outlive this process by this time.
-    pub keep_ms: u64,
-    pub notices: mpsc::Receiver<Notice>,
+    pub processes: Processes,
+    pub containers: Option<Containers>,
     pub requests: mpsc::Receiver<AgentRequest>,
     pub report_queue: Arc<ReportQueue>,
     pub status: watch::Sender<AgentStatus>,
     pub grant_wish: Arc<GrantWish>,
     pub log: JobLog,
-    pub secrets_dir: Option<PathBuf>,
-    /// The limits that the guardian can enforce.
-    pub enforced: guardian::Enforced,
 }
 
 pub struct Driver {
     parts: Parts,
-    capture: Capture,
     alarm: Alarm,
-    base: environment::Base,
     live: HashMap<Token, LiveRun>,
-    spawns: FuturesUnordered<futures::future::BoxFuture<'static, (Token, SpawnResult)>>,
     /// Replies to send after the journal is written.
     answers: Vec<PendingReply>,
     flushed_at_us: i64,
     flush_us: i64,
-    is_guardian_silent: bool,
-    is_limit_warned: bool,
     hands_over: bool,
 }
 
@@ -97,17 +87,12 @@ impl Driver {
     /// Must be called in the runtime in which the driver will run.
     pub fn new(parts: Parts) -> Result<Driver> {
         Ok(Driver {
-            flush_us: if parts.keep_ms > 0 { FLUSH_KEPT_US } else { FLUSH_US },
-            base: environment::Base::of_this_user(&parts.worker),
+            flush_us: if parts.processes.keep_ms > 0 { FLUSH_KEPT_US } else { FLUSH_US },
             parts,
-            capture: Capture::new().context("can't watch pipes")?,
             alarm: Alarm::new().context("can't set timers")?,
             live: HashMap::new(),
-            spawns: FuturesUnordered::new(),
             answers: Vec::new(),
             flushed_at_us: clock::boottime_us(),
-            is_guardian_silent: false,
-            is_limit_warned: false,
             hands_over: false,
         })
     }
@@ -129,23 +114,26 @@ impl Driver {
         if self.hands_over {
             return self.hand_over().await;
         }
-        tokio::join!(self.parts.guardian.shutdown(), self.parts.predecessors.end(KeptOrder::Shutdown));
+        self.kill_containers().await?;
+        tokio::join!(self.parts.processes.guardian.shutdown(), self.parts.processes.predecessors.end(KeptOrder::Shutdown));
         Ok(())
     }
 
     /// Waits for events and handles them. Returns false if the agent should stop.
     async fn take_in(&mut self) -> Result<bool> {
         let first = {
-            let Driver { parts, capture, alarm, spawns, .. } = self;
+            let Driver { parts, alarm, .. } = self;
+            let Processes { capture, spawns, predecessors, notices, .. } = &mut parts.processes;
             tokio::select! {
                 biased;
                 rung = alarm.ring() => { rung.context("the timer failed")?; Taken::Nothing }
-                events = parts.predecessors.events() => Taken::Kept(events),
+                events = predecessors.events() => Taken::Kept(events),
                 spawned = spawns.next(), if !spawns.is_empty() => {
                     spawned.map_or(Taken::Nothing, |(token, result)| Taken::Spawned(token, result))
                 }
-                notice = parts.notices.recv() => Taken::Notice(notice),
+                notice = notices.recv() => Taken::Notice(notice),
                 request = parts.requests.recv() => Taken::Request(request),
+                Some((run, news)) = containers::next_news(&mut parts.containers) => Taken::Container(run, news),
                 readable = capture.readable() => { readable.context("can't watch pipes")?; Taken::Nothing }
             }
         };
@@ -155,12 +143,16 @@ impl Driver {
                 events.into_iter().for_each(|(run, event)| self.kept_event(run, event));
                 true
             }
+            Taken::Container(run, news) => {
+                self.container_news(run, news);
+                true
+            }
             Taken::Spawned(token, result) => self.spawned(token, result)?,
             Taken::Notice(notice) => self.notice(notice)?,
             Taken::Request(request) => self.request(request),
         };
         for _ in 0..EVENTS_A_TURN_MAX {
-            match futures::FutureExt::now_or_never(self.spawns.next()) {
+            match futures::FutureExt::now_or_never(self.parts.processes.spawns.next()) {
                 Some(Some((token, result))) => is_going_on &= self.spawned(token, result)?,
                 Some(None) | None => break,
             }
@@ -170,7 +162,7 @@ impl Driver {
             tokio::task::yield_now().await;
         }
         for _ in 0..EVENTS_A_TURN_MAX {
-            match self.parts.notices.try_recv() {
+            match self.parts.processes.notices.try_recv() {
                 Ok(notice) => is_going_on &= self.notice(Some(notice))?,
                 Err(_) => break,
             }
@@ -259,7 +251,8 @@ impl Driver {
 
     /// Returns whether more may be readable.
     fn read_pipes(&mut self) -> Result<bool> {
-        let Driver { capture, live, parts, .. } = self;
+        let Driver { live, parts, .. } = self;
+        let capture = &mut parts.processes.capture;
         let now_us = clock::boottime_us();
         let mut closed = Vec::new();
         let has_more = capture
@@ -315,7 +308,8 @@ impl Driver {
     /// Carries out actions until the table returns no more.
     fn act(&mut self) -> Result<()> {
         loop {
-            let trouble = self.guardian_trouble().or_else(|| self.parts.spool.trouble());
+            let trouble = self.executors().find_map(|executor| executor.trouble());
+            let trouble = trouble.or_else(|| self.parts.spool.trouble());
             self.parts.runs.set_trouble(trouble.map(Arc::from));
             let actions = self.parts.runs.take_actions();
             for action in &actions {
@@ -349,18 +343,54 @@ impl Driver {
         self.parts.journal.rotate(&runs.head_records(), |run| runs.records_of(run))
     }
 
+    fn executors(&mut self) -> impl Iterator<Item = &mut dyn Executor> {
+        let containers = self.parts.containers.as_mut().map(|containers| containers as &mut dyn Executor);
+        [&mut self.parts.processes as &mut dyn Executor].into_iter().chain(containers)
+    }
+
+    fn executor_of(&mut self, launch: &Launch) -> &mut dyn Executor {
+        match &mut self.parts.containers {
+            Some(containers) if launch.has_container() => containers,
+            _ => &mut self.parts.processes,
+        }
+    }
+
+    fn start(&mut self, order: StartOrder, late_us: i64) {
+        let now = timer::now();
+        let token = order.token;
+        let launch = order.launch.clone();
+        let mask = match self.parts.accounts.check_containers(&launch.spec).and_then(|()| self.executor_of(&launch).start(order)) {
+            Ok(mask) => mask,
+            Err(why) => return self.parts.runs.spawn_failed(now, token, SpawnFailure::Failed(why)),
+        };
+        let output = Output::new(launch.run, launch.spec.max_output_bytes.into());
+        let live = LiveRun {
+            late_us,
+            is_start_said: false,
+            mask,
+            report: launch.spec.http.is_some().then(http_request::Report::default),
+            has_pipes: !launch.has_container(),
+            waits_for_processes: self.parts.processes.keep_ms > 0,
+            ..LiveRun::new(launch, output, &self.parts.log, now.boot_us)
+        };
+        self.live.insert(token, live);
+    }
+
     fn perform(&mut self, action: Action) -> Result<()> {
-        let Parts { guardian, report_queue, spool, .. } = &mut self.parts;
+        let Parts { processes, report_queue, spool, .. } = &mut self.parts;
         match action {
             Action::Journal(_) | Action::SessionOver => {}
             Action::AskForGrant => self.parts.grant_wish.wish(),
-            Action::Spawn { token, launch, not_after_us, late_us } => self.spawn(token, launch, not_after_us, late_us),
-            Action::Stop { token, grace_ms, why } => {
-                let launch = self.live.get(&token).map(|live| live.launch.clone());
-                if !launch.as_ref().is_some_and(|launch| self.order_kept(launch.run, KeptOrder::Stop { run: launch.run, grace_ms, why })) {
-                    self.parts.guardian.stop(token, grace_ms);
+            Action::Prepare { launch, epoch } => {
+                if let Some(cluster) = self.parts.runs.cluster() {
+                    self.executor_of(&launch).prepare(cluster, launch.clone(), epoch);
                 }
-                if let Some(launch) = launch {
+            }
+            Action::Unprepare { run } => self.executors().for_each(|executor| executor.release(run)),
+            Action::Spawn { token, launch, not_after_us, late_us } => self.start(StartOrder { token, launch, not_after_us }, late_us),
+            Action::Stop { token, grace_ms, why } => {
+                if let Some(launch) = self.parts.runs.launch_of(token) {
+                    self.executor_of(&launch).stop(token, launch.run, grace_ms, why);
                     self.parts.log.event(&launch.origin.job_name, launch.run, || format!("stopping: {}", why.cause()));
                 }
             }
@@ -375,16 +405,17 @@ impl Driver {
                 report_queue.stuck(launch.run, epoch, started_at, why.clone());
                 self.parts.log.warn(Some((launch.origin.job_name.clone(), launch.run)), format!("does not end: {why}"));
             }
-            Action::GiveUp { token } => guardian.give_up(token),
+            Action::ReportWait { run, epoch, why } => report_queue.hangs(run, epoch, why),
+            Action::GiveUp { token } => processes.guardian.give_up(token),
             Action::DiscardOutput { token } => {
-                self.capture.close(token);
+                processes.capture.close(token);
                 if let Some(live) = self.live.remove(&token) {
                     live.output.discard(spool);
                 }
             }
             Action::CloseOutput { token } => {
                 let (live, now_us) = (&mut self.live, clock::boottime_us());
-                let read = self.capture.read_rest(token, |event| {
+                let read = processes.capture.read_rest(token, |event| {
                     if let Event::Data(token, stream, bytes) = event
                         && let Some(run) = live.get_mut(&token)
                     {
@@ -392,7 +423,7 @@ impl Driver {
                     }
                 });
                 read.context("can't read a command's output")?;
-                self.capture.close(token);
+                processes.capture.close(token);
                 self.finish_output(token);
             }
             Action::ReportStarted { run, epoch, at } => report_queue.started(run, epoch, at),
@@ -405,7 +436,7 @@ impl Driver {
                     }
                     _ => self.parts.log.event(job, ended.run, || live::end_line(&ended)),
                 }
-                self.order_kept(ended.run, KeptOrder::Release { run: ended.run });
+                self.parts.processes.order_kept(ended.run, KeptOrder::Release { run: ended.run });
                 self.parts.report_queue.ended(ended);
             }
             Action::ReportAgain(ended) => report_queue.ended(ended),
@@ -414,22 +445,22 @@ impl Driver {
                 if ended.spooled_bytes > 0 {
                     spool.remove(ended.run, ended.spooled_bytes);
                 }
+                self.executors().for_each(|executor| executor.release(ended.run));
             }
             Action::SetLease { permit_end_us, lease_end_us } => {
-                guardian.set_lease(boot_ms(permit_end_us), boot_ms(lease_end_us));
-                self.parts.predecessors.set_lease(boot_ms(lease_end_us), self.parts.keep_ms);
+                if let Some(cluster) = self.parts.runs.cluster() {
+                    self.executors().for_each(|executor| executor.set_lease(Lease { cluster, permit_end_us, lease_end_us }));
+                }
             }
         }
         Ok(())
     }
 }
 
-/// The process, and the places in which its secrets were found.
-type SpawnResult = Result<(guardian::Spawned, Vec<SecretSource>), guardian::SpawnError>;
-
 enum Taken {
     Nothing,
     Kept(Vec<(RunId, KeptEvent)>),
+    Container(RunId, News),
     Spawned(Token, SpawnResult),
     Notice(Option<Notice>),
     Request(Option<AgentRequest>),
@@ -438,8 +469,4 @@ enum Taken {
 /// Whether a matching record was written.
 fn has_written(actions: &[Action], is_such: impl Fn(&Record) -> bool) -> bool {
     actions.iter().any(|action| matches!(action, Action::Journal(record) if is_such(record)))
-}
-
-fn boot_ms(boot_us: i64) -> u64 {
-    u64::try_from(boot_us / 1000).unwrap_or(0)
 }

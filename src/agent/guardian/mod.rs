@@ -60,6 +60,7 @@ pub(super) use handover::KeptOrder;
 pub use messages::{End, Enforced, Hang, Limit};
 pub use process::run_process;
 pub use requests::run_sender;
+pub(super) use spawning::scripts::script_name;
 
 use super::users::RunAs;
 

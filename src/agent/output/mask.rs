@@ -52,6 +52,10 @@ pub struct MaskState {
 
 impl MaskState {
     pub const AFTER_GAP: MaskState = MaskState { held: [Vec::new(), Vec::new()], is_after_gap: [true; 2] };
+
+    pub fn holds_nothing(&self) -> bool {
+        self.held.iter().all(Vec::is_empty)
+    }
 }
 
 impl Mask {

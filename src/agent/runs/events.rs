@@ -145,6 +145,8 @@ pub enum Ending {
     GivenUp,
     /// The run was kept, and somebody has killed its guardian.
     GuardianLost,
+    /// Somebody else has ended its container, or there is no proof of the end (PROTOCOL E9).
+    ContainerLost,
 }
 
 impl Ending {
@@ -155,6 +157,7 @@ impl Ending {
             Ending::Drained => (RunState::Lost, Some(Reason::Drained)),
             Ending::NotTakenOver | Ending::GuardianLost => (RunState::Lost, Some(Reason::WorkerRestarted)),
             Ending::LeaseOver | Ending::GivenUp => (RunState::Lost, Some(Reason::WorkerLost)),
+            Ending::ContainerLost => (RunState::Lost, None),
         }
     }
 
@@ -163,7 +166,7 @@ impl Ending {
         match self {
             Ending::Drained => Some("the worker was stopped while the command was running".to_owned()),
             Ending::NotTakenOver | Ending::GivenUp | Ending::GuardianLost => Some(format!("the command was stopped: {}", self.cause())),
-            Ending::TimedOut | Ending::Cancelled(_) | Ending::LeaseOver => None,
+            Ending::TimedOut | Ending::Cancelled(_) | Ending::LeaseOver | Ending::ContainerLost => None,
         }
     }
 
@@ -176,6 +179,7 @@ impl Ending {
             Ending::NotTakenOver => "its worker did not return within --keep-runs-s",
             Ending::GivenUp => "the run was given up while its worker was away",
             Ending::GuardianLost => "the guardian process that kept it has died",
+            Ending::ContainerLost => "its container is lost",
         }
     }
 }
@@ -200,6 +204,9 @@ pub struct Ended {
     /// The journal has them as `Record::Secrets`.
     #[serde(skip)]
     pub secrets: Vec<SecretSource>,
+    /// The digest of the image. The journal has it as `Record::Image`.
+    #[serde(skip)]
+    pub image: Option<String>,
     /// Another run waits for this end, so its report does not wait for further ends.
     #[serde(skip)]
     pub is_awaited: bool,
@@ -248,6 +255,8 @@ pub enum Record {
     Values { run: RunId, values: Values },
     /// The places in which the secrets of a run were found.
     Secrets { run: RunId, sources: Vec<SecretSource> },
+    /// The digest of the image of the run whose `Ended` precedes it.
+    Image { run: RunId, digest: String },
 }
 
 /// The actions for the driver, in this order. It first writes all journal records, and then carries out the others.
@@ -312,4 +321,19 @@ pub enum Action {
     AskForGrant,
     /// The session is closed. Open a new one.
     SessionOver,
+    /// A run with a container is staged. Do all that does not start it.
+    Prepare {
+        launch: Arc<Launch>,
+        epoch: Epoch,
+    },
+    /// A prepared run will not start.
+    Unprepare {
+        run: RunId,
+    },
+    /// The start of a container takes time.
+    ReportWait {
+        run: RunId,
+        epoch: Epoch,
+        why: String,
+    },
 }

@@ -72,6 +72,7 @@ impl Ended {
     /// The values come first, so a journal that breaks off never has a success without them.
     pub(super) fn records(self: &Arc<Ended>) -> impl Iterator<Item = Record> + use<> {
         let values = (!self.values.is_empty()).then(|| Record::Values { run: self.run, values: self.values.clone() });
-        super::secrets_record(self.run, &self.secrets).into_iter().chain(values).chain([Record::Ended(self.clone())])
+        let image = self.image.clone().map(|digest| Record::Image { run: self.run, digest });
+        super::secrets_record(self.run, &self.secrets).into_iter().chain(values).chain([Record::Ended(self.clone())]).chain(image)
     }
 }

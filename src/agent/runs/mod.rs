@@ -18,8 +18,10 @@
 //! - `events`: the types of events, actions and journal records.
 //! - The table handles `orders` of the leader, its `sessions`, and the `progress` of runs.
 //! - `kept`: runs that have outlived the last process of the worker. `flows`: values, and ends that others wait for.
+//! - `containers`: runs in a container or a Pod.
 //! - `queue`: runs that wait. `remains`: processes that keep a run open. `tombstones`: runs that have left the table.
 
+mod containers;
 mod events;
 mod flows;
 mod kept;
@@ -42,6 +44,7 @@ use chrono_flow_model::secrets::{SecretSource, SourceKind};
 use chrono_flow_model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage, Values};
 use chrono_flow_rpc::services::wire::{HeldPhase, HeldRun};
 
+pub use containers::{ContainerEnd, ContainerEvent, ContainerStage, KeptContainer};
 pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Limit, Now, Record, SpawnFailure, Token};
 pub use kept::{KeptEvent, KeptJob};
 use queue::Queue;
@@ -202,6 +205,9 @@ struct Live {
     exit: Option<(Exit, UnixMs)>,
     /// The limit that the run has reached, as an error message.
     exceeded: Option<&'static str>,
+    /// An error that outweighs the exit code.
+    failure: Option<String>,
+    image: Option<String>,
     remains: Remains,
     group_gone: bool,
     usage: Option<Usage>,
@@ -213,8 +219,8 @@ struct Live {
 
 #[derive(Clone, Copy)]
 struct Process {
-    pid: u32,
-    start_time_ticks: u64,
+    /// The pid, and the start time in clock ticks. None for a container.
+    id: Option<(u32, u64)>,
     at: UnixMs,
 }
 
@@ -328,10 +334,20 @@ impl Runs {
         }
     }
 
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = RunId> {
+        self.queue.runs()
+    }
+
+    /// The run that is starting or running under this token.
+    pub(crate) fn launch_of(&self, token: Token) -> Option<Arc<Launch>> {
+        let Phase::Live(live) = &self.held.get(self.tokens.get(&token)?)?.phase else { return None };
+        Some(live.waited.launch.clone())
+    }
+
     /// The processes of running commands: pid and start time, as reported by the guardian.
     pub fn processes(&self) -> impl Iterator<Item = (u32, u64)> {
         let process = |run: &RunId| match &self.held.get(run)?.phase {
-            Phase::Live(live) => live.process.map(|process| (process.pid, process.start_time_ticks)),
+            Phase::Live(live) => live.process?.id,
             Phase::Waiting(_) | Phase::Ended { .. } => None,
         };
         self.tokens.values().filter_map(process)
@@ -365,7 +381,7 @@ impl Runs {
             Phase::Waiting(waiting) => vec![accepted(held.epoch, &waiting.launch)],
             Phase::Live(live) => {
                 let mut records = vec![accepted(held.epoch, &live.waited.launch), Record::Starting { run }];
-                records.extend(live.process.map(|process| process.record(run)));
+                records.extend(live.process.and_then(|process| process.record(run)));
                 records.extend(secrets_record(run, &live.secrets));
                 records
             }
@@ -395,8 +411,8 @@ pub enum OutputPlace {
 }
 
 impl Process {
-    fn record(self, run: RunId) -> Record {
-        Record::Started { run, pid: self.pid, start_time_ticks: self.start_time_ticks, at: self.at }
+    fn record(self, run: RunId) -> Option<Record> {
+        self.id.map(|(pid, start_time_ticks)| Record::Started { run, pid, start_time_ticks, at: self.at })
     }
 }
 
@@ -409,9 +425,16 @@ fn accepted(epoch: Epoch, launch: &Launch) -> Record {
     Record::Accepted { run: launch.run, epoch, origin: launch.origin.clone() }
 }
 
+impl Launch {
+    /// That on this machine.
+    fn working_dir(&self) -> Option<&str> {
+        self.spec.working_dir.as_deref().filter(|_| !self.has_container())
+    }
+}
+
 impl Waiting {
     fn working_dir(&self) -> Option<&str> {
-        self.launch.spec.working_dir.as_deref()
+        self.launch.working_dir()
     }
 
     fn place(&self) -> turns::Place {
@@ -437,6 +460,7 @@ impl Ended {
             output: Some(Vec::new()),
             spooled_bytes: 0,
             usage: None,
+            image: None,
             secrets: Vec::new(),
             values: Values::new(),
             is_awaited,

@@ -92,6 +92,7 @@ impl Runs {
         let in_ms = (start_at_us - now.boot_us).div_euclid(1000);
         log::debug!("staged run {} of job {}, starts in {in_ms} ms", launch.run, launch.origin.job_name);
         self.journal(accepted(stage.epoch, &launch));
+        self.actions.extend(launch.has_container().then(|| Action::Prepare { launch: launch.clone(), epoch: stage.epoch }));
         self.next_arrival += 1;
         let waiting = Waiting { launch, start_at_us, arrival: self.next_arrival };
         self.enqueue(stage.epoch, waiting);
@@ -123,8 +124,14 @@ impl Runs {
         self.held.insert(run, Held { epoch, phase: Phase::Waiting(waiting) });
     }
 
-    /// Removes a waiting run. None if the run is not waiting.
+    /// Removes a waiting run that will not start. None if the run is not waiting.
     pub(super) fn drop_waiting(&mut self, run: RunId) -> Option<(Epoch, Waiting)> {
+        let (epoch, waiting) = self.take_waiting(run)?;
+        self.actions.extend(waiting.launch.has_container().then_some(Action::Unprepare { run }));
+        Some((epoch, waiting))
+    }
+
+    pub(super) fn take_waiting(&mut self, run: RunId) -> Option<(Epoch, Waiting)> {
         if !matches!(self.held.get(&run)?.phase, Phase::Waiting(_)) {
             return None;
         }
@@ -216,7 +223,7 @@ impl Runs {
         } else if live.group_gone || !live.remains.is_first_stop() {
             return;
         }
-        if live.process.is_some() || live.hang.is_some() {
+        if live.process.is_some() || live.hang.is_some() || live.waited.launch.has_container() {
             let grace_ms = live.waited.launch.spec.kill_grace_ms().min(grace_max_ms);
             let token = live.token;
             self.actions.push(Action::Stop { token, grace_ms, why });

@@ -50,7 +50,7 @@ impl Runs {
             if self.queue.stands_aside(place, waiting.working_dir()) {
                 continue;
             }
-            let Some((epoch, waited)) = self.drop_waiting(run) else { return };
+            let Some((epoch, waited)) = self.take_waiting(run) else { return };
             let token = self.next_token;
             self.next_token += 1;
             self.queue.starts(place, now.boot_us, token, waited.working_dir());
@@ -91,7 +91,7 @@ impl Runs {
         }
         self.set_time_out(token, hang.since);
         self.actions.push(Action::ReportHang { token, epoch, hang });
-        let dir = launch.spec.working_dir.as_deref().filter(|_| hang.is_in_working_dir);
+        let dir = launch.working_dir().filter(|_| hang.is_in_working_dir);
         if dir.is_some_and(|dir| !self.queue.hangs(token, dir)) {
             self.actions.push(Action::GiveUp { token });
         }
@@ -119,14 +119,14 @@ impl Runs {
     /// The guardian has started the command.
     pub fn spawned(&mut self, now: Now, token: Token, pid: u32, start_time_ticks: u64, at: UnixMs) {
         let Some((run, epoch, live)) = self.live(token) else { return };
-        let process = Process { pid, start_time_ticks, at };
+        let process = Process { id: Some((pid, start_time_ticks)), at };
         live.process = Some(process);
         let launch = live.waited.launch.clone();
         let stop = live.ending.map(|why| (launch.spec.kill_grace_ms(), why));
-        self.queue.has_tried(token, launch.spec.working_dir.as_deref(), true);
+        self.queue.has_tried(token, launch.working_dir(), true);
         self.set_time_out(token, now);
         self.limit_slot(token, now.boot_us + SLOT_US);
-        self.journal(process.record(run));
+        self.actions.extend(process.record(run).map(Action::Journal));
         self.actions.push(Action::ReportStarted { run, epoch, at });
         if let Some((grace_ms, why)) = stop {
             self.actions.push(Action::Stop { token, grace_ms: grace_ms.min(self.grace_max_ms()), why });
@@ -146,7 +146,7 @@ impl Runs {
             self.given_up.insert(token, launch.clone());
         } else {
             self.slots_taken -= u32::from(!group_gone);
-            self.queue.has_tried(token, launch.spec.working_dir.as_deref(), failure != SpawnFailure::GivenUp);
+            self.queue.has_tried(token, launch.working_dir(), failure != SpawnFailure::GivenUp);
         }
         self.actions.push(Action::DiscardOutput { token });
         let Some(Held { phase: Phase::Live(live), .. }) = self.held.remove(&run) else { return };
@@ -160,7 +160,7 @@ impl Runs {
             }
             (SpawnFailure::TooLate | SpawnFailure::GivenUp, Some(ending)) => {
                 let (state, reason) = ending.state_and_reason();
-                let error = hang.map(|hang| format!("the command never ran: {}", hang.text(&launch.spec)));
+                let error = hang.map(|hang| format!("the command never ran: {}", hang.text(&launch.spec))).or(live.failure);
                 Outcome { error, ..Outcome::unstarted(state, reason, now.wall()) }
             }
         };
@@ -228,7 +228,7 @@ impl Runs {
     pub fn group_gone(&mut self, now: Now, token: Token) {
         if let Some(launch) = self.given_up.remove(&token) {
             self.slots_taken -= 1;
-            self.queue.has_tried(token, launch.spec.working_dir.as_deref(), false);
+            self.queue.has_tried(token, launch.working_dir(), false);
         }
         let Some((_, _, live)) = self.live(token) else { return };
         if std::mem::replace(&mut live.group_gone, true) {
@@ -271,7 +271,7 @@ impl Runs {
     }
 
     /// Ends the run if its start, its exit, the end of its processes and the end of its output are all known.
-    fn end_if_over(&mut self, token: Token) {
+    pub(super) fn end_if_over(&mut self, token: Token) {
         let Some((run, epoch, live)) = self.live(token) else { return };
         let (Some(process), true, Some(_)) = (live.process, live.group_gone, &live.captured) else { return };
         // A main process that can't be killed has no exit.
@@ -285,9 +285,11 @@ impl Runs {
         };
         let (ending, exceeded, usage) = (live.ending, live.exceeded.map(str::to_owned), live.usage);
         let secrets = std::mem::take(&mut live.secrets);
+        let image = live.image.take();
         let is_among = |codes: &[u8]| codes.iter().any(|code| Some(i32::from(*code)) == exit_code);
         let (state, reason) = match ending {
             Some(ending) => ending.state_and_reason(),
+            None if live.failure.is_some() => (RunState::Failed, None),
             None if is_among(&launch.spec.success_exit_codes) => (RunState::Succeeded, None),
             None if is_among(&launch.spec.idle_exit_codes) => (RunState::Succeeded, Some(Reason::Idle)),
             None => (RunState::Failed, None),
@@ -298,7 +300,7 @@ impl Runs {
             Err(refusal) => (RunState::Failed, None, Values::new(), Some(refusal)),
         };
         let death = signal.filter(|_| live.is_shared_request && ending.is_none()).map(error_of_death);
-        let cause = ending.and_then(Ending::error).or(exceeded).or(death).or(refusal).or(captured.error);
+        let cause = live.failure.take().or(ending.and_then(Ending::error)).or(exceeded).or(death).or(refusal).or(captured.error);
         let errors: Vec<String> = cause.into_iter().chain(live.remains.text(ending.is_some())).collect();
         let error = (!errors.is_empty()).then(|| errors.join("; "));
         self.tokens.remove(&token);
@@ -320,6 +322,7 @@ impl Runs {
             output: captured.inline,
             spooled_bytes: captured.spooled_bytes,
             usage,
+            image,
             secrets,
             values,
             is_blocking: launch.spec.overlap != chrono_flow_model::Overlap::Allow,
@@ -451,6 +454,8 @@ impl Live {
             ending: None,
             exit: None,
             exceeded: None,
+            failure: None,
+            image: None,
             remains: Remains::default(),
             group_gone: false,
             usage: None,

@@ -73,7 +73,11 @@ pub(crate) fn check(job: &JobSpec) -> Result<(), Misfit> {
     let is_plain = |name: &str| !name.starts_with('.') && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
     for (path, name) in [("container.network", &container.network), ("container.template", &container.template)] {
         if let Some(name) = name.as_deref().filter(|name| !is_plain(name)) {
-            return Err(Misfit::value(path, format!("`{name}`"), "a name of letters, digits, `_`, `-` and `.`, without a dot at its start"));
+            return Err(Misfit::value(
+                path,
+                format!("`{name}`"),
+                "a name of letters, digits, `_`, `-` and `.`, without a dot at its start",
+            ));
         }
     }
     check_neighbours(job, container)

@@ -60,7 +60,10 @@ impl ContainerRules {
                 return Err(format!("Kubernetes has no `{field}`. Volumes and the user of a Pod come from `container.template`"));
             }
             (Backend::Docker | Backend::Podman, _) if container.template.is_some() => {
-                return Err(format!("{} has no `container.template`. It needs a worker with --containers kubernetes", self.backend.title()));
+                return Err(format!(
+                    "{} has no `container.template`. It needs a worker with --containers kubernetes",
+                    self.backend.title()
+                ));
             }
             _ => {}
         }
@@ -78,7 +81,8 @@ impl ContainerRules {
     }
 
     fn check_mount(&self, job: &str, text: &str) -> Result<(), String> {
-        let Mount { source, is_read_only, .. } = Mount::parse(text).map_err(|allowed| format!("a mount is not valid. Allowed: {allowed}"))?;
+        let Mount { source, is_read_only, .. } =
+            Mount::parse(text).map_err(|allowed| format!("a mount is not valid. Allowed: {allowed}"))?;
         let around = of_job(&self.mounts, job).filter(|allowed| Path::new(&source).starts_with(&allowed.path));
         match around.map(|allowed| allowed.is_read_only).min() {
             None => Err(format!("the worker does not allow a mount of `{source}` for this folder (--allow-mount)")),

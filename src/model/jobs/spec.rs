@@ -321,7 +321,22 @@ impl JobSpec {
         let JobSpec { shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, .. } = JobSpec::default();
         let command = Some(HIDDEN.into());
         let untied = JobSpec { after: Vec::new(), needs: Vec::new(), locks: Vec::new(), parameter_rules: Vec::new(), ..self };
-        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, container: None, ..untied }
+        JobSpec {
+            command,
+            shell,
+            exec,
+            http,
+            stdin,
+            parameters,
+            description,
+            labels,
+            env,
+            user,
+            working_dir,
+            notify,
+            container: None,
+            ..untied
+        }
     }
 }
 

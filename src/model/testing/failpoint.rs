@@ -39,6 +39,16 @@ pub const UPGRADE_NAMES: &[&str] = &[
     "upgrade-before-begin",
 ];
 
+/// The places that only a run with a container passes, in their order.
+pub const CONTAINER_NAMES: &[&str] = &[
+    "container-after-pull",
+    "container-after-create",
+    "container-before-start",
+    "container-after-start",
+    "container-after-exit",
+    "container-before-remove",
+];
+
 /// A place at which the process can die, if the condition is true.
 #[macro_export]
 macro_rules! failpoint {
@@ -54,7 +64,7 @@ macro_rules! failpoint {
 
 /// Kills the process if the file names this place.
 pub fn pass(name: &str) {
-    debug_assert!(!hooks::IS_ON || NAMES.contains(&name) || UPGRADE_NAMES.contains(&name), "{name}");
+    debug_assert!(!hooks::IS_ON || [NAMES, UPGRADE_NAMES, CONTAINER_NAMES].iter().any(|names| names.contains(&name)), "{name}");
     hooks::die_at(name);
 }
 

@@ -7,6 +7,8 @@
 //! 4. Serve the API.
 //!
 //! It stops in the reverse order. While the worker drains, the engine still accepts its reports.
+//!
+//! With `--slots 0`, it has no guardian and no worker of its own.
 
 mod links;
 
@@ -29,7 +31,7 @@ use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_
 use crate::node::{greeting, own_secret, supervisor};
 use crate::upgrade;
 use chrono_flow_agent::guardian::Waiting;
-use chrono_flow_agent::{self as agent, Agent};
+use chrono_flow_agent::{self as agent, Agent, Extras};
 use chrono_flow_consensus::{self as consensus, NoPeers, NodeConfig};
 use chrono_flow_driver::{self as driver, EngineHandle, IN_PROCESS, Machine};
 use chrono_flow_engine::api::{ClusterApi, EngineSlot};
@@ -58,18 +60,18 @@ const RECORD_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: StandaloneConfig) -> Result<()> {
-    run_with_requests(config, 0)
+    run_with_extras(config, Extras::default())
 }
 
-/// Like `run`, but up to `requests_max` HTTP requests wait for their servers without a slot.
-pub fn run_with_requests(config: StandaloneConfig, requests_max: u32) -> Result<()> {
+/// Like `run`, with further settings.
+pub fn run_with_extras(config: StandaloneConfig, extras: Extras) -> Result<()> {
     disk::spend_reserve(&config.data_dir);
-    let Execution { run_as, user, setuid, .. } = &config.execution;
-    let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
-    block_on(serve(config, requests_max, guardian))
+    let Execution { slots, run_as, user, setuid, .. } = &config.execution;
+    let guardian = (*slots > 0).then(|| agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)).transpose()?;
+    block_on(serve(config, extras, guardian))
 }
 
-async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -> Result<()> {
+async fn serve(config: StandaloneConfig, extras: Extras, guardian: Option<Waiting>) -> Result<()> {
     let started = std::time::Instant::now();
     let data_dir = config.data_dir.clone();
     let _lock = take_data_dir(&data_dir)?;
@@ -102,9 +104,14 @@ async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -
     // From here on, this process reads the output of kept runs, which a signal without a handler would lose.
     let early_signals = (config.execution.keep_runs_s > 0).then(Signals::listen);
     let to_engine = Arc::new(ToEngine(watch::Sender::new(None)));
-    let agent_config = config.execution.for_worker(WorkerId(OWN_WORKER.into()), IN_PROCESS, &data_dir);
-    let agent = Agent::start_with_requests(guardian, agent_config, requests_max, vec![CONTROLLER.into()], to_engine.clone());
-    let agent = Arc::new(agent.await.context("the worker can't start")?);
+    let agent = match guardian {
+        Some(guardian) => {
+            let agent_config = config.execution.for_worker(WorkerId(OWN_WORKER.into()), IN_PROCESS, &data_dir);
+            let agent = Agent::start_with_extras(guardian, agent_config, extras, vec![CONTROLLER.into()], to_engine.clone());
+            Some(Arc::new(agent.await.context("the worker can't start")?))
+        }
+        None => None,
+    };
     let store = Arc::new(SqliteStore::open(&file).context("can't open the database")?);
     let cluster = match consensus::describe(&data_dir.join("raft"))? {
         Some(identity) => identity.cluster_id,
@@ -126,7 +133,7 @@ async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -
         engine_config.notify.public_url = Some(url.clone());
     }
     let others = TcpDial::new(credentials.clone(), watch::Sender::new(Some(cluster)).subscribe()).to(Service::Worker);
-    let offers = Arc::new(Offers::new(Arc::new(ToWorkers { own: Arc::downgrade(&agent), others })));
+    let offers = Arc::new(Offers::new(Arc::new(ToWorkers { own: agent.as_ref().map(Arc::downgrade).unwrap_or_default(), others })));
     let peers = Arc::new(Alone { credentials: credentials.clone(), address: rpc.clone() });
     let (engine, tasks) = driver::start(engine_config, store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
     let gate = WorkerGate { engine: engine.clone(), credentials, offers };
@@ -143,15 +150,18 @@ async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -
         request_threads.handle().spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let has_failed = || node.status().borrow().failed.is_some();
-    wait_until_ready(&engine, &agent, has_failed).await;
+    wait_until_ready(&engine, agent.as_deref(), has_failed).await;
     give_back_memory();
     if !has_failed() {
         greet(&config, address, &url, rpc.as_deref(), &data_dir, started.elapsed());
         supervisor::say_ready();
     }
 
-    let ended = until_stop(&mut signals, &agent, &node, tasks).await;
-    if !signals.hand_over(&agent, config.execution.keep_runs_s).await && ended.is_ok() {
+    let ended = until_stop(&mut signals, agent.as_deref(), &node, tasks).await;
+    if let Some(agent) = &agent
+        && !signals.hand_over(agent, config.execution.keep_runs_s).await
+        && ended.is_ok()
+    {
         log::info!("stopping: waiting up to {} s for running commands (press Ctrl-C again to stop them at once)", config.execution.drain_s);
         tokio::select! {
             () = agent.drain() => {}
@@ -164,10 +174,11 @@ async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -
     let _ = tokio::time::timeout(STOP_WAIT, api).await;
     node.stop().await;
     drop(to_engine);
-    match Arc::try_unwrap(agent) {
-        Ok(agent) => agent.stop().await,
+    match agent.map(Arc::try_unwrap) {
+        Some(Ok(agent)) => agent.stop().await,
         // A call from the engine is still in progress.
-        Err(agent) => agent.kill().await,
+        Some(Err(agent)) => agent.kill().await,
+        None => {}
     }
     if let Err(error) = store.close().await {
         log::warn!("the database was not closed cleanly: {error}");
@@ -179,10 +190,13 @@ async fn serve(config: StandaloneConfig, requests_max: u32, guardian: Waiting) -
 }
 
 /// Waits for the leader and the worker, up to a limit. After that, `/readyz` shows what is missing.
-async fn wait_until_ready(engine: &EngineHandle, agent: &Agent, has_failed: impl Fn() -> bool) {
+async fn wait_until_ready(engine: &EngineHandle, agent: Option<&Agent>, has_failed: impl Fn() -> bool) {
     let patience = tokio::time::Instant::now() + STOP_WAIT;
-    // The ledger may still have the session of the last process.
-    let is_ready = || engine.cluster().is_ready() && (agent.status().session.is_some() || engine.hold().is_some());
+    let is_ready = || match agent {
+        // The ledger may still have the session of the last process.
+        Some(agent) => engine.cluster().is_ready() && (agent.status().session.is_some() || engine.hold().is_some()),
+        None => engine.cluster().troubles.iter().all(|trouble| trouble.blocks.is_none() || trouble.code == "no_worker"),
+    };
     while !is_ready() && !has_failed() && tokio::time::Instant::now() < patience {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -204,11 +218,13 @@ fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, rpc: Option<
 /// Returns when a signal asks to stop. Fails if a part has failed.
 async fn until_stop<O: Send + 'static>(
     signals: &mut Signals,
-    agent: &Agent,
+    agent: Option<&Agent>,
     node: &consensus::Handle<O>,
     tasks: Vec<JoinHandle<()>>,
 ) -> Result<()> {
-    let (fatal, status) = (agent.fatal(), node.status());
+    let never_fails = watch::Sender::new(None);
+    let fatal = agent.map_or_else(|| never_fails.subscribe(), Agent::fatal);
+    let status = node.status();
     let (mut worker_fails, mut node_ends) = (fatal.clone(), status.clone());
     tokio::select! {
         () = signals.next() => Ok(()),

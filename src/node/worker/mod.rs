@@ -25,24 +25,24 @@ use crate::node::setup::{STOP_WAIT, Signals, block_on, take_data_dir};
 use crate::node::supervisor;
 use crate::upgrade;
 use chrono_flow_agent::guardian::Waiting;
-use chrono_flow_agent::{self as agent, Agent};
+use chrono_flow_agent::{self as agent, Agent, Extras};
 use chrono_flow_platform::commit;
 
 use network::Network;
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: WorkerConfig) -> Result<()> {
-    run_with_requests(config, 0)
+    run_with_extras(config, Extras::default())
 }
 
-/// Like `run`, but up to `requests_max` HTTP requests wait for their servers without a slot.
-pub fn run_with_requests(config: WorkerConfig, requests_max: u32) -> Result<()> {
+/// Like `run`, with further settings.
+pub fn run_with_extras(config: WorkerConfig, extras: Extras) -> Result<()> {
     let Execution { run_as, user, setuid, .. } = &config.execution;
     let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
-    block_on(serve(config, requests_max, guardian))
+    block_on(serve(config, extras, guardian))
 }
 
-async fn serve(config: WorkerConfig, requests_max: u32, guardian: Waiting) -> Result<()> {
+async fn serve(config: WorkerConfig, extras: Extras, guardian: Waiting) -> Result<()> {
     let _lock = take_data_dir(&config.data_dir)?;
     let mut signals = Signals::listen()?;
     upgrade::set_journal_aside(&config.data_dir)?;
@@ -52,7 +52,7 @@ async fn serve(config: WorkerConfig, requests_max: u32, guardian: Waiting) -> Re
         _ = signals.next() => return Ok(()),
     };
     let agent =
-        Agent::start_with_requests(guardian, network.agent_config.clone(), requests_max, network.controllers(), network.to_controllers());
+        Agent::start_with_extras(guardian, network.agent_config.clone(), extras, network.controllers(), network.to_controllers());
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     log::info!(
         "chrono-flow {}: worker {} with {} slots connects to {}; data in {}",

@@ -28,7 +28,9 @@ pub fn start(is_json: bool) {
     // tarpc logs bare names of its errors, such as `DeadlineExceeded`. Its callers say which call to which node has failed.
     builder.filter_module("tarpc", log::LevelFilter::Off);
     let is_journal = is_journal();
-    builder.parse_default_env().format(move |out, record| {
+    builder.parse_default_env();
+    // At the level `trace`, bollard logs the bodies of requests, which have secrets.
+    builder.filter_module("bollard", log::LevelFilter::Off).format(move |out, record| {
         let stamp = Stamp(clock::wall_now().0);
         if is_journal {
             write!(out, "<{}>", priority(record.level()))?;

@@ -3,7 +3,7 @@
 use std::ffi::{CStr, CString, c_char};
 use std::io::{self, Seek, Write};
 use std::os::fd::OwnedFd;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
@@ -57,7 +57,7 @@ pub(crate) struct PreparedCommand {
     /// The directory is the user's home by default. If it is missing, `/` is used.
     pub is_cwd_home: bool,
     /// The user that the command runs as. None for the guardian's own user.
-    pub user: Option<Rc<User>>,
+    pub user: Option<Arc<User>>,
     /// The standard input. None for `/dev/null`.
     pub stdin: Option<OwnedFd>,
     /// The file that the job's `shell` reads.

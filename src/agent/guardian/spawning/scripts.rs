@@ -33,6 +33,13 @@ const REMOVALS_MAX: usize = 16_384;
 /// How long the guardian waits for the last removals when it ends.
 const REMOVALS_WAIT: Duration = Duration::from_secs(1);
 
+/// The name of the file with a script for this program.
+pub(crate) fn script_name(program: &str) -> String {
+    let program = program.rsplit('/').next().unwrap_or(program);
+    let extension = EXTENSIONS.iter().find(|(name, _)| *name == program).map_or("", |(_, extension)| extension);
+    format!("script{extension}")
+}
+
 /// A script that is not written yet.
 pub(crate) struct Script {
     dir: CString,
@@ -96,9 +103,7 @@ impl Scripts {
     /// Chooses the path for the script of a run.
     pub fn plan(&mut self, token: u64, program: &str, text: &str) -> io::Result<Script> {
         let dir = self.new_dir().into_os_string();
-        let program = program.rsplit('/').next().unwrap_or(program);
-        let extension = EXTENSIONS.iter().find(|(name, _)| *name == program).map_or("", |(_, extension)| extension);
-        let path = Path::new(&dir).join(format!("script{extension}")).into_os_string();
+        let path = Path::new(&dir).join(script_name(program)).into_os_string();
         self.dirs.insert(token, dir.clone().into());
         Ok(Script { dir: CString::new(dir.into_vec())?, path: CString::new(path.into_vec())?, text: text.as_bytes().into() })
     }

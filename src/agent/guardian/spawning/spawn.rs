@@ -177,7 +177,7 @@ impl Starts {
             envp: vectors[2].as_ptr(),
             cwd: command.cwd().map_or(std::ptr::null(), |cwd| cwd.as_ptr()),
             is_cwd_home: command.is_cwd_home,
-            user: command.user.as_ref().map_or(std::ptr::null(), std::rc::Rc::as_ptr),
+            user: command.user.as_ref().map_or(std::ptr::null(), std::sync::Arc::as_ptr),
             output: output.each_ref().map(AsRawFd::as_raw_fd),
             entrance: limits.entrance.map_or(-1, AsRawFd::as_raw_fd),
             data_max_bytes: limits.data_max_bytes.unwrap_or(libc::RLIM_INFINITY),

@@ -35,7 +35,12 @@ impl Base {
         Base { settings: settings.map(|(name, value)| (name.to_string(), value)).to_vec() }
     }
 
-    /// The environment for a run. The guardian adds the path for its values.
+    /// The image has the path, the home and the language.
+    pub fn of_containers(worker: &WorkerId) -> Base {
+        Base { settings: vec![("CHRONO_FLOW_WORKER".to_owned(), worker.to_string())] }
+    }
+
+    /// The environment for a run. The executor adds the path for its values.
     pub fn of_run(&self, launch: &Launch) -> Vec<(String, EnvValue)> {
         let run = [
             ("CHRONO_FLOW_JOB_ID", launch.origin.job.to_string()),

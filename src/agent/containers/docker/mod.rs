@@ -1,0 +1,150 @@
+//! Docker and Podman, by the API of the Docker Engine.
+//!
+//! - `socket`: the connection, and the meaning of its errors. `pull`: gets the image.
+//! - `body`: the settings of a container. `files`: those of a run, as archives. `state`: watches a container.
+
+mod body;
+mod files;
+mod pull;
+mod socket;
+mod state;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use async_trait::async_trait;
+use bollard::container::LogOutput;
+use bollard::query_parameters::{
+    CreateContainerOptions, KillContainerOptions, ListContainersOptions, LogsOptions, RemoveContainerOptions, UploadToContainerOptions,
+};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use rustix::process::geteuid;
+
+use crate::users::{User, Users};
+use chrono_flow_model::containers::{ContainerRules, Mount};
+use chrono_flow_model::{Stream, failpoint};
+
+use super::host;
+use super::plan::{Account, OWNER_LABEL, Place, Plan};
+use super::service::{Entries, Entry, Fault, Progress, Service, State, found};
+use socket::Socket;
+
+pub struct Docker {
+    socket: Socket,
+    rules: ContainerRules,
+    users: Users,
+}
+
+impl Docker {
+    pub fn new(socket: &Path, rules: ContainerRules, users: Users) -> Docker {
+        Docker { socket: Socket::new(socket, rules.backend), rules, users }
+    }
+
+    fn check_mounts(&self, plan: &Plan, user: &User) -> Result<(), String> {
+        let run_as = Vec::from_iter(self.users.all().cloned());
+        let is_mounted = |dir: &Path| self.rules.mounts.iter().any(|(_, mount)| !mount.is_read_only && dir.starts_with(&mount.path));
+        // Without `--run-as`, there are no commands, and jobs reach this machine only through their mounts.
+        let writers_of = |dir: &Path| if run_as.is_empty() && is_mounted(dir) { std::slice::from_ref(user) } else { &run_as[..] };
+        plan.container.mounts.iter().try_for_each(|text| host::check_mount(&Mount::parse(text)?.source, writers_of))
+    }
+
+    async fn delete(&self, place: &Place, force: bool) -> Result<(), Fault> {
+        let api = self.socket.connect().await?.api;
+        let options = RemoveContainerOptions { force, v: true, link: false };
+        found(self.socket.make(api.remove_container(&place.name, Some(options))).await).map(drop)
+    }
+}
+
+#[async_trait]
+impl Service for Docker {
+    fn complete(&self, plan: &mut Plan) -> Result<(), String> {
+        let of_folder = self.users.of_job(&plan.launch.spec)?;
+        if plan.container.mounts.is_empty() && plan.launch.spec.user.is_none() {
+            return Ok(());
+        }
+        // The groups of the worker's own user include that of the socket.
+        let groups = of_folder.as_ref().map(|user| user.groups.clone()).unwrap_or_default();
+        let user = of_folder.as_deref().cloned().or_else(|| User::with_id(geteuid().as_raw()));
+        let user = user.filter(|user| user.uid != 0 || plan.container.mounts.is_empty());
+        let user = user.ok_or("a container with mounts runs as the user of its folder, never as root. Start the worker with --run-as")?;
+        self.check_mounts(plan, &user)?;
+        plan.user = Some(Account { uid: user.uid, gid: user.gid, groups });
+        Ok(())
+    }
+
+    async fn prepare(&self, plan: &Plan, progress: &Progress) -> Result<(), Fault> {
+        let daemon = self.socket.connect().await?;
+        let body = body::of(plan, &self.rules, &daemon.abilities).map_err(Fault::Refused)?;
+        pull::provide(&self.socket, plan, progress).await?;
+        failpoint!("container-after-pull");
+        progress.send_replace("creating its container".into());
+        let name = &plan.place.name;
+        let options = CreateContainerOptions { name: Some(name.clone()), ..Default::default() };
+        if let Err(fault) = self.socket.make(daemon.api.create_container(Some(options), body)).await {
+            // An earlier try may have made it. Podman has no status for a name that is in use.
+            if state::look(&self.socket, name).await? != State::Created {
+                return Err(fault);
+            }
+        }
+        let archive = files::of(plan).map_err(|error| Fault::Refused(format!("can't pack the files of the run: {error}")))?;
+        let options = UploadToContainerOptions { path: "/".into(), ..Default::default() };
+        self.socket.make(daemon.api.upload_to_container(name, Some(options), bollard::body_full(archive.into()))).await
+    }
+
+    async fn start(&self, plan: &Plan) -> Result<(), Fault> {
+        let daemon = self.socket.connect().await.map_err(|fault| Fault::Busy(fault.to_string()))?;
+        let why = match self.socket.make(daemon.api.start_container(&plan.place.name, None)).await {
+            Err(Fault::Refused(why) | Fault::Missing(why)) => why,
+            other => return other.map(drop),
+        };
+        // An error of the daemon does not prove that nothing has started.
+        match state::look(&self.socket, &plan.place.name).await {
+            Ok(State::Created | State::Removed(_)) => Err(Fault::Refused(format!("can't start its container: {why}"))),
+            _ => Err(Fault::Unanswered(why)),
+        }
+    }
+
+    fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State> {
+        state::watch(&self.socket, &place.name)
+    }
+
+    async fn log(&self, place: &Place, since_s: Option<i64>, follow: bool) -> Result<Entries, Fault> {
+        let since = since_s.and_then(|since| since.try_into().ok()).unwrap_or(0);
+        let options = LogsOptions { follow, since, stdout: true, stderr: true, timestamps: true, ..Default::default() };
+        let socket = self.socket.clone();
+        let entries = self.socket.connect().await?.api.logs(&place.name, Some(options)).map(move |frame| match frame {
+            Ok(LogOutput::StdErr { message }) => Entry::parse(Stream::Stderr, message),
+            Ok(other) => Entry::parse(Stream::Stdout, other.into_bytes()),
+            Err(error) => Err(socket.fault(error)),
+        });
+        Ok(entries.boxed())
+    }
+
+    async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {
+        let container = self.socket.ask(self.socket.connect().await?.api.inspect_container(&place.name, None)).await?;
+        let pairs = container.config.and_then(|config| config.env).unwrap_or_default();
+        Ok(pairs.iter().filter_map(|pair| pair.split_once('=')).map(|(name, value)| (name.into(), value.into())).collect())
+    }
+
+    async fn stop(&self, place: &Place, is_grace_over: bool) -> Result<(), Fault> {
+        let options = KillContainerOptions { signal: if is_grace_over { "SIGKILL" } else { "SIGTERM" }.into() };
+        self.socket.ask(self.socket.connect().await?.api.kill_container(&place.name, Some(options))).await
+    }
+
+    async fn withdraw(&self, place: &Place) -> Result<bool, Fault> {
+        self.delete(place, false).await.map(|()| true)
+    }
+
+    async fn remove(&self, place: &Place) -> Result<(), Fault> {
+        self.delete(place, true).await
+    }
+
+    async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {
+        let filters = [("label".to_owned(), vec![format!("{OWNER_LABEL}={owner}")])];
+        let options = ListContainersOptions { all: true, filters: Some(filters.into()), ..Default::default() };
+        let all = self.socket.ask(self.socket.connect().await?.api.list_containers(Some(options))).await?;
+        let names = all.into_iter().filter_map(|container| container.names?.into_iter().next());
+        Ok(names.map(|name| Place { namespace: String::new(), name: name.trim_start_matches('/').to_owned() }).collect())
+    }
+}

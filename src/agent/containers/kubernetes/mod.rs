@@ -1,0 +1,162 @@
+//! Kubernetes. A run is a bare Pod, and a Secret with the same name. A `Job` would start a second Pod beside a deleted one.
+//!
+//! - `template`: reads the owner's part of a Pod. `manifest` adds that of the job.
+//! - `api`: the client. `watch` follows a Pod, and `status` says what its status means. `log`: its output.
+
+mod api;
+mod log;
+mod manifest;
+mod status;
+mod template;
+mod watch;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Mutex;
+
+use anyhow::{Context, Result, ensure};
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use serde_json::{Value, json};
+
+use crate::config::PodConfig;
+use crate::users::Users;
+use chrono_flow_model::failpoint;
+use chrono_flow_platform::os::files;
+use chrono_flow_platform::os::lock::Locked;
+
+use super::plan::{OWNER_LABEL, Place, Plan};
+use super::service::{ASK_WAIT, Entries, Fault, Progress, Service, State, found};
+use api::Api;
+use status::items;
+
+pub(super) struct Kubernetes {
+    api: Api,
+    namespace: String,
+    /// Those of templates in which this process has had runs.
+    other_namespaces: Mutex<BTreeSet<String>>,
+    templates_dir: Option<PathBuf>,
+    start_s: u64,
+    users: Users,
+}
+
+fn pod(place: &Place) -> String {
+    format!("{}/pods/{}", place.namespace, place.name)
+}
+
+fn secret(place: &Place) -> String {
+    format!("{}/secrets/{}", place.namespace, place.name)
+}
+
+impl Kubernetes {
+    pub fn new(config: &PodConfig, start_s: u64, users: Users) -> Result<Kubernetes> {
+        let api = Api::new(&config.service_account_dir).context("--containers kubernetes")?;
+        let file = config.service_account_dir.join("namespace");
+        let own = || files::word(&file).with_context(|| format!("can't read {}. Set --pod-namespace", file.display()));
+        let namespace = config.namespace.clone().map_or_else(own, Ok)?;
+        ensure!(template::is_namespace(&namespace), "--pod-namespace is `{namespace}`; allowed: lower-case letters, digits and `-`");
+        if let Some(dir) = &config.templates_dir {
+            dir.read_dir().with_context(|| format!("can't read --pod-templates {}", dir.display()))?;
+        }
+        Ok(Kubernetes { api, namespace, other_namespaces: Mutex::default(), templates_dir: config.templates_dir.clone(), start_s, users })
+    }
+
+    async fn list_in(&self, namespace: &str, owner: &str) -> Result<BTreeSet<Place>, Fault> {
+        let mut places = BTreeSet::new();
+        for kind in ["pods", "secrets"] {
+            // With this version, the server answers from its cache.
+            let list = self.api.list_names(&format!("{namespace}/{kind}?labelSelector={OWNER_LABEL}%3D{owner}&resourceVersion=0")).await?;
+            let staying = items(&list["items"]).map(|item| &item["metadata"]).filter(|metadata| metadata["deletionTimestamp"].is_null());
+            let names = staying.filter_map(|metadata| metadata["name"].as_str());
+            places.extend(names.map(|name| Place { namespace: namespace.into(), name: name.into() }));
+        }
+        Ok(places)
+    }
+
+    /// Whether the kubelet is alive, and still pulls. It does nothing else for the Pod meanwhile, and reads the Secret only afterwards.
+    async fn is_held_by_pull(&self, place: &Place, object: &Value) -> Result<bool, Fault> {
+        if !status::is_before_own_pull_ends(object, &watch::events(&self.api, place).await?) {
+            return Ok(false);
+        }
+        let log = api::within(ASK_WAIT, self.log(place, None, false)).await;
+        Ok(matches!(log, Err(Fault::Refused(why)) if why.contains("is waiting to start")))
+    }
+}
+
+#[async_trait]
+impl Service for Kubernetes {
+    fn complete(&self, plan: &mut Plan) -> Result<(), String> {
+        self.users.of_job(&plan.launch.spec)?;
+        let template = template::find(self.templates_dir.as_deref(), &plan.launch.spec.name, plan.container.template.as_deref())?;
+        plan.place.namespace = template["metadata"]["namespace"].as_str().unwrap_or(&self.namespace).to_owned();
+        plan.pod = manifest::pod(template, plan, self.start_s)?;
+        Ok(())
+    }
+
+    async fn prepare(&self, plan: &Plan, _: &Progress) -> Result<(), Fault> {
+        failpoint!("container-after-pull");
+        let namespace = &plan.place.namespace;
+        match self.api.create(&format!("{namespace}/secrets"), &manifest::secret(plan)).await {
+            Ok(_) | Err(Fault::Exists(_)) => {}
+            Err(fault) => return Err(fault),
+        }
+        self.other_namespaces.locked().extend((*namespace != self.namespace).then(|| namespace.clone()));
+        Ok(())
+    }
+
+    async fn start(&self, plan: &Plan) -> Result<(), Fault> {
+        self.api.create(&format!("{}/pods", plan.place.namespace), &plan.pod).await.map(drop)
+    }
+
+    fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State> {
+        watch::states(&self.api, place)
+    }
+
+    async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
+        let object = self.api.get(&pod(place)).await?;
+        let since = since_s.and_then(|since| jiff::Timestamp::from_second(since).ok()).map(|since| format!("&sinceTime={since}"));
+        let query = format!("container={}&timestamps=true&follow={follows}{}", status::own_name(&object), since.unwrap_or_default());
+        Ok(log::entries(self.api.lines(&format!("{}/log?{query}", pod(place))).await?, follows))
+    }
+
+    async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {
+        Ok(manifest::variables(&self.api.get(&secret(place)).await?))
+    }
+
+    /// A deletion would take the log and the exit code with it. The kubelet kills after the grace in the Pod.
+    async fn stop(&self, place: &Place, _: bool) -> Result<(), Fault> {
+        self.api.patch(&pod(place), &json!({"spec": {"activeDeadlineSeconds": 1}})).await.map(drop)
+    }
+
+    async fn withdraw(&self, place: &Place) -> Result<bool, Fault> {
+        let object = self.api.get(&pod(place)).await?;
+        if object["spec"]["nodeName"].is_null() {
+            let unchanged = json!({"preconditions": {"resourceVersion": object["metadata"]["resourceVersion"]}});
+            return self.api.delete(&pod(place), Some(&unchanged)).await.map(|_| true);
+        }
+        self.stop(place, true).await?;
+        // Without its Secret, the container can't start. The kubelet has until the next call to hear of that.
+        let was_gone = found(self.api.delete(&secret(place), None).await)?.is_none();
+        Ok(was_gone && self.is_held_by_pull(place, &object).await?)
+    }
+
+    async fn stop_sidecars(&self, place: &Place) -> Result<(), Fault> {
+        let has_sidecars = items(&self.api.get(&pod(place)).await?["spec"]["containers"]).count() > 1;
+        if has_sidecars { self.stop(place, true).await } else { Ok(()) }
+    }
+
+    async fn remove(&self, place: &Place) -> Result<(), Fault> {
+        found(self.api.delete(&secret(place), None).await)?;
+        found(self.api.delete(&pod(place), None).await).map(drop)
+    }
+
+    async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {
+        let mut places = Vec::from_iter(self.list_in(&self.namespace, owner).await?);
+        let others = self.other_namespaces.locked().clone();
+        for namespace in others {
+            // A team may have deleted its namespace. That must not stop the runs of others.
+            places.extend(self.list_in(&namespace, owner).await.unwrap_or_default());
+        }
+        Ok(places)
+    }
+}

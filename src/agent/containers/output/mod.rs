@@ -1,0 +1,174 @@
+//! Follows the log of a container, through lost connections and restarts of the worker. `transcript` joins the readings.
+
+mod transcript;
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::output::mask;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::containers::Backend;
+
+use super::notes::Note;
+use super::service::{AGAIN, Fault};
+use super::shared::{News, Shared};
+use transcript::{Beginning, Transcript};
+
+/// A stream can hang without an error, so a silent one is opened anew.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The same after the end of the container.
+const LAST_SILENCE_MAX: Duration = Duration::from_secs(2);
+/// After the end of the container, failed calls are repeated for so long.
+const PATIENCE: Duration = Duration::from_secs(30);
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+const BATCH_ENTRIES_MAX: usize = 256;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Phase {
+    Unstarted,
+    Running(UnixMs),
+    Over { started_at: Option<UnixMs>, has_proof: bool },
+}
+
+impl Phase {
+    fn is_over(&self) -> bool {
+        matches!(self, Phase::Over { .. })
+    }
+}
+
+/// The reader of the log before this one.
+pub enum Earlier {
+    Nothing { secrets: Vec<Vec<u8>> },
+    Process { stored_bytes: u64 },
+}
+
+struct Reader<'a> {
+    shared: &'a Shared,
+    note: Note,
+    patience: Patience,
+    transcript: Transcript,
+    saved_at: Instant,
+}
+
+struct Patience {
+    phase: watch::Receiver<Phase>,
+    over_since: Option<Instant>,
+}
+
+/// Sends all output to the driver. Returns the secrets of the run, if they are known.
+pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watch::Receiver<Phase>) -> Option<Vec<Vec<u8>>> {
+    let first = *phase.wait_for(|phase| *phase != Phase::Unstarted).await.ok()?;
+    let (Phase::Running(started_at) | Phase::Over { started_at: Some(started_at), .. }) = first else { return None };
+    let mut patience = Patience { phase, over_since: None };
+    let beginning = match earlier {
+        _ if note.has_first_line => Beginning::FirstLine,
+        // A kubelet serves only the newest 10 MiB, and does not say whether there was more.
+        Earlier::Process { .. } if note.backend == Backend::Kubernetes => Beginning::By { at_ns: (started_at.0 + 2_000) * 1_000_000 },
+        _ => Beginning::Assumed,
+    };
+    let (secrets, stored_bytes) = match earlier {
+        Earlier::Nothing { secrets } => (Ok(secrets), 0),
+        Earlier::Process { stored_bytes } => (recall_secrets(shared, &note, &mut patience).await, stored_bytes),
+    };
+    let position = shared.notes.position(&note.place).unwrap_or_default();
+    let transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
+    let mut reader = Reader { shared, note, patience, transcript, saved_at: Instant::now() };
+    match &secrets {
+        Ok(_) => reader.read_all().await,
+        Err(fault) => reader.transcript.gap(&format!("the worker can't mask the secrets of the run after its restart: {fault}")),
+    }
+    reader.store().await;
+    secrets.ok()
+}
+
+/// A worker never writes secrets to its disk, so after a restart only the back end has them.
+async fn recall_secrets(shared: &Shared, note: &Note, patience: &mut Patience) -> Result<Vec<Vec<u8>>, Fault> {
+    if note.secret_names.is_empty() {
+        return Ok(Vec::new());
+    }
+    loop {
+        match shared.service.variables(&note.place).await {
+            Ok(mut all) => return Ok(mask::in_order(&Vec::from_iter(note.secret_names.iter().filter_map(|name| all.remove(name))))),
+            Err(fault) => patience.pause(fault).await?,
+        }
+    }
+}
+
+impl Patience {
+    /// Waits before the next try, or returns the fault if there is none.
+    async fn pause(&mut self, fault: Fault) -> Result<(), Fault> {
+        let phase = *self.phase.borrow();
+        if let Phase::Over { has_proof, .. } = phase {
+            let may_pass = has_proof && matches!(fault, Fault::Busy(_) | Fault::Unanswered(_));
+            if !may_pass || self.over_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
+                return Err(fault);
+            }
+        }
+        sleep(AGAIN).await;
+        Ok(())
+    }
+
+    async fn end(&mut self) {
+        let _ = self.phase.wait_for(Phase::is_over).await;
+    }
+}
+
+impl Reader<'_> {
+    async fn read_all(&mut self) {
+        let mut was_followed = false;
+        while !self.patience.phase.borrow().is_over() {
+            was_followed = self.read(true).await.is_ok();
+            let _ = timeout(AGAIN, self.patience.end()).await;
+        }
+        // A stream that follows can end before the last lines.
+        while let Err(fault) = self.read(false).await {
+            if let Err(fault) = self.patience.pause(fault).await {
+                return self.transcript.gap(&fault.to_string());
+            }
+        }
+        self.transcript.finish(was_followed);
+    }
+
+    async fn read(&mut self, follows: bool) -> Result<(), Fault> {
+        let shared = self.shared;
+        let place = self.note.place.clone();
+        let opening = shared.service.log(&place, self.transcript.reopen(), follows);
+        let mut batches = self.unless_silent(follows, opening).await??.ready_chunks(BATCH_ENTRIES_MAX);
+        while let Some(batch) = self.unless_silent(follows, batches.next()).await? {
+            let pushed = batch.into_iter().try_for_each(|entry| entry.map(|entry| self.transcript.push(entry)));
+            self.store().await;
+            pushed?;
+        }
+        Ok(())
+    }
+
+    async fn unless_silent<T>(&mut self, follows: bool, answer: impl Future<Output = T>) -> Result<T, Fault> {
+        let is_hopeless = matches!(*self.patience.phase.borrow(), Phase::Over { has_proof: false, .. });
+        let after_end = async {
+            self.patience.end().await;
+            sleep(LAST_SILENCE_MAX).await;
+        };
+        tokio::select! {
+            biased;
+            answer = answer => return Ok(answer),
+            () = after_end, if follows || is_hopeless => {}
+            () = sleep(SILENCE_MAX) => {}
+        }
+        Err(Fault::Unanswered(format!("{} does not send the log", self.note.backend.title())))
+    }
+
+    async fn store(&mut self) {
+        let (parts, has_gap) = self.transcript.take();
+        let (stored, is_stored) = oneshot::channel();
+        let _ = self.shared.news.send((self.note.kept.run, News::Output { parts, has_gap, stored })).await;
+        if is_stored.await.is_ok()
+            && let Some(position) = self.transcript.position().filter(|_| has_gap || self.saved_at.elapsed() >= SAVE_EVERY)
+        {
+            self.shared.notes.save_position(&self.note.place, &position);
+            self.saved_at = Instant::now();
+        }
+    }
+}

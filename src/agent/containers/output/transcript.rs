@@ -1,0 +1,185 @@
+//! Joins several readings of one log, so that each byte appears once, and each loss has a mark. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use crate::containers::plan::FIRST_LINE;
+use crate::containers::service::Entry;
+use crate::output::mask::{Mask, MaskState};
+use chrono_flow_model::Stream;
+
+const SECOND_NS: i64 = 1_000_000_000;
+const ROTATED: &str = "the log of the container was rotated";
+
+/// A place in one stream: a time, and the number of bytes with that time.
+type Cursor = (i64, u64);
+
+/// The part of a log that is stored. A format.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Position {
+    cursors: [Cursor; 2],
+    /// The size of the masked output up to there.
+    bytes: u64,
+    pub has_gap: bool,
+}
+
+/// The sign that a log still has its beginning.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Beginning {
+    Assumed,
+    FirstLine,
+    /// Its first entry is no later than this.
+    By {
+        at_ns: i64,
+    },
+}
+
+pub struct Transcript {
+    position: Position,
+    beginning: Beginning,
+    /// Those of the current reading. None before its first entry.
+    cursors: Option<[Cursor; 2]>,
+    mask: Option<Mask>,
+    /// The last process has stored so many bytes beyond its position.
+    surplus: u64,
+    parts: Vec<(Stream, Vec<u8>)>,
+}
+
+impl Transcript {
+    pub fn new(position: Position, stored_bytes: u64, beginning: Beginning, secrets: Vec<Vec<u8>>) -> Transcript {
+        let mask = Mask::resume(secrets, MaskState::default());
+        let surplus = stored_bytes.saturating_sub(position.bytes);
+        let mut transcript = Transcript { position, beginning, cursors: None, mask, surplus, parts: Vec::new() };
+        if stored_bytes < position.bytes {
+            transcript.position.bytes = stored_bytes;
+            transcript.gap("the worker has lost it in a restart");
+        }
+        transcript
+    }
+
+    fn latest_ns(&self) -> Option<i64> {
+        self.position.cursors.iter().map(|(at_ns, _)| *at_ns).max().filter(|at_ns| *at_ns > 0)
+    }
+
+    /// Begins a reading, and returns its Unix time. It overlaps the last one, which proves that nothing lies between them.
+    pub fn reopen(&mut self) -> Option<i64> {
+        self.cursors = None;
+        self.latest_ns().map(|at_ns| at_ns / SECOND_NS - 1)
+    }
+
+    pub fn push(&mut self, entry: Entry) {
+        let is_first = self.latest_ns().is_none();
+        let is_first_line = is_first && self.beginning == Beginning::FirstLine && entry.bytes.trim_ascii_end() == FIRST_LINE.as_bytes();
+        let connects = match (self.latest_ns(), self.beginning) {
+            _ if self.cursors.is_some() => !entry.follows_gap,
+            (Some(at_ns), _) | (None, Beginning::By { at_ns }) => entry.at_ns <= at_ns,
+            (None, Beginning::FirstLine) => is_first_line,
+            (None, Beginning::Assumed) => true,
+        };
+        if !connects {
+            self.gap(ROTATED);
+        }
+        let index = usize::from(entry.stream == Stream::Stderr);
+        let cursor = &mut self.cursors.get_or_insert_default()[index];
+        // If the clock was set back, the latest time goes on counting.
+        let (at_ns, before) = (*cursor).max((entry.at_ns, 0));
+        *cursor = (at_ns, before + entry.bytes.len() as u64);
+        let stored = &mut self.position.cursors[index];
+        if *cursor <= *stored {
+            return;
+        }
+        let known = if stored.0 == at_ns { stored.1.saturating_sub(before) } else { 0 };
+        *stored = *cursor;
+        let new = &entry.bytes[known as usize..];
+        match &mut self.mask {
+            _ if is_first_line => {}
+            None => self.keep(entry.stream, new),
+            Some(mask) => {
+                let shown = mask.push(entry.stream, new);
+                self.keep(entry.stream, &shown);
+            }
+        }
+    }
+
+    /// Ends the last reading. `was_followed`: the one before it lasted to the end of the container.
+    pub fn finish(&mut self, was_followed: bool) {
+        let expects_entries = if self.latest_ns().is_some() { !was_followed } else { self.beginning != Beginning::Assumed };
+        if self.cursors.is_none() && expects_entries {
+            self.gap(ROTATED);
+        }
+        for stream in [Stream::Stdout, Stream::Stderr] {
+            let rest = self.mask.as_mut().map(|mask| mask.finish(stream)).unwrap_or_default();
+            self.keep(stream, &rest);
+        }
+    }
+
+    pub fn gap(&mut self, why: &str) {
+        self.position.bytes += std::mem::take(&mut self.surplus);
+        self.position.has_gap = true;
+        if let Some(mask) = &mut self.mask {
+            mask.state = MaskState::AFTER_GAP;
+        }
+        self.keep(Stream::Stderr, format!("\n[chrono-flow: output may be missing here: {why}]\n").as_bytes());
+    }
+
+    fn keep(&mut self, stream: Stream, bytes: &[u8]) {
+        self.position.bytes += bytes.len() as u64;
+        let known = self.surplus.min(bytes.len() as u64);
+        self.surplus -= known;
+        match (&bytes[known as usize..], self.parts.last_mut()) {
+            ([], _) => {}
+            (new, Some((last, part))) if *last == stream => part.extend_from_slice(new),
+            (new, _) => self.parts.push((stream, new.to_vec())),
+        }
+    }
+
+    /// The new output, and whether any output has had a gap.
+    pub fn take(&mut self) -> (Vec<(Stream, Vec<u8>)>, bool) {
+        (std::mem::take(&mut self.parts), self.position.has_gap)
+    }
+
+    /// None in the middle of a possible secret, which must not be written to disk.
+    pub fn position(&self) -> Option<Position> {
+        self.mask.as_ref().is_none_or(|mask| mask.state.holds_nothing()).then_some(self.position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOG: [(i64, &str); 6] = [(5, "one\n"), (5, "one\n"), (6, "a sec"), (6, "ret\n"), (4, "set back\n"), (9, "end")];
+
+    fn transcript(position: Position, stored: &str, beginning: Beginning) -> Transcript {
+        Transcript::new(position, stored.len() as u64, beginning, vec![b"secret".to_vec()])
+    }
+
+    fn read(transcript: &mut Transcript, log: &[(i64, &'static str)]) -> String {
+        transcript.reopen();
+        for (at_ns, text) in log {
+            transcript.push(Entry { at_ns: *at_ns, stream: Stream::Stdout, bytes: (*text).into(), follows_gap: false });
+        }
+        transcript.take().0.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
+    }
+
+    #[test]
+    fn no_reconnection_and_no_crash_doubles_or_loses_a_byte() {
+        for crash in 0..=LOG.len() {
+            for saved in 0..=crash {
+                let mut first = transcript(Position::default(), "", Beginning::Assumed);
+                let mut stored = read(&mut first, &LOG[..saved]);
+                let position = first.position().unwrap_or_default();
+                stored += &read(&mut first, &LOG[..crash]);
+                stored += &read(&mut transcript(position, &stored, Beginning::Assumed), &LOG);
+                assert_eq!(stored, "one\none\na ***\nset back\nend", "{saved}, {crash}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_rotation_is_marked_also_before_the_first_reading() {
+        let mut whole = transcript(Position::default(), "", Beginning::FirstLine);
+        assert_eq!(read(&mut whole, &[(1, FIRST_LINE), LOG[0]]), "one\n");
+        assert!(read(&mut whole, &LOG[3..4]).ends_with("was rotated]\n***\n"));
+        assert!(read(&mut transcript(Position::default(), "", Beginning::FirstLine), &LOG).contains("may be missing"));
+    }
+}

@@ -1,0 +1,106 @@
+//! The container of a run, in the terms that all back ends share. Pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::guardian::script_name;
+use crate::runs::Launch;
+use chrono_flow_model::containers::{Container, Image, OWN_DIR};
+use chrono_flow_model::{Action, ClusterId, Epoch};
+
+use super::registry::Credentials;
+
+pub const OWNER_LABEL: &str = "chrono-flow/owner";
+/// The job's name is no valid value of a label in Kubernetes, so it is an annotation there.
+pub const JOB_LABEL: &str = "chrono-flow/job";
+const RUN_LABEL: &str = "chrono-flow/run";
+/// The first line of a log whose beginning can get lost.
+pub const FIRST_LINE: &str = "chrono-flow: the run begins";
+/// As process 1, a shell ignores SIGTERM. This script passes it on, and waits for all processes, because they die with process 1.
+const PASS_ON_SIGTERM: &str =
+    r#"trap 'trap "" TERM; kill 0; wait; while kill -0 -1 2>/dev/null; do sleep 1; done; exit 143' TERM; "$@" & wait $!"#;
+
+/// The address of a container.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Place {
+    /// Empty outside of Kubernetes.
+    pub namespace: String,
+    pub name: String,
+}
+
+/// With the epoch, a run that has moved does not meet the container that its last worker has prepared.
+pub fn name_of(cluster: ClusterId, launch: &Launch, epoch: Epoch) -> String {
+    format!("chrono-{:08x}-{}-{}-{epoch}", cluster.0.as_fields().0, launch.run, launch.origin.attempt)
+}
+
+pub fn values_path() -> String {
+    format!("{OWN_DIR}/values")
+}
+
+pub struct Plan {
+    pub place: Place,
+    pub owner: String,
+    pub launch: Arc<Launch>,
+    pub container: Container,
+    pub image: Image,
+    pub login: Option<Credentials>,
+    /// The job may use the image without asking its registry.
+    pub may_use_cache: bool,
+    pub env: Vec<Variable>,
+    /// Docker and Podman. None for the user of the image.
+    pub user: Option<Account>,
+    /// Kubernetes.
+    pub pod: Value,
+}
+
+pub struct Variable {
+    pub name: String,
+    pub value: String,
+    pub is_secret: bool,
+}
+
+pub struct Account {
+    pub uid: u32,
+    pub gid: u32,
+    pub groups: Vec<u32>,
+}
+
+impl Plan {
+    pub fn labels(&self) -> BTreeMap<&'static str, String> {
+        [(OWNER_LABEL, self.owner.clone()), (RUN_LABEL, self.launch.run.to_string())].into()
+    }
+
+    /// The path and the text of the file that the job's `shell` reads.
+    pub fn script(&self) -> Option<(String, &str)> {
+        let job = &self.launch.spec;
+        let program = job.shell.as_deref()?.split_whitespace().next()?;
+        Some((format!("{OWN_DIR}/{}", script_name(program)), job.command.as_deref()?))
+    }
+
+    pub fn runs_in_sh(&self) -> bool {
+        self.launch.spec.command.is_some() && self.launch.spec.shell.is_none()
+    }
+
+    /// None for that of the image. If the job runs in sh, `prelude` runs first.
+    pub fn entry_point(&self, prelude: &str) -> Option<Vec<String>> {
+        let job = &self.launch.spec;
+        match (job.action()?, &job.shell) {
+            (Action::Command(text), None) => {
+                Some(["/bin/sh", "-c", &format!("{prelude}{PASS_ON_SIGTERM}"), "sh", "/bin/sh", "-c", text].map(str::to_owned).into())
+            }
+            (Action::Command(_), Some(shell)) => {
+                Some(shell.split_whitespace().map(str::to_owned).chain(self.script().map(|(path, _)| path)).collect())
+            }
+            (Action::Exec(words), _) => Some(words.iter().map(ToString::to_string).collect()),
+            (Action::Http(_), _) => None,
+        }
+    }
+
+    /// None for those of the image, which an entry point drops.
+    pub fn arguments(&self) -> Option<Vec<String>> {
+        (!self.container.args.is_empty()).then(|| self.container.args.iter().map(ToString::to_string).collect())
+    }
+}
