@@ -23,7 +23,10 @@ fn outputs_in_the_documents_are_right_and_can_be_applied() {
         let documents = block(&page, "yaml");
         if source != "airflow" {
             let command = if source == "cron" { "crontab" } else { source };
-            let left = shell.run_with_input(&["import", command, "--time-zone", "Europe/Berlin"], block(&page, command));
+            let templates = format!("--pod-templates={}", place.path("templates").display());
+            let mut args = vec!["import", command, "--time-zone", "Europe/Berlin"];
+            args.extend((source == "kubernetes").then_some(&*templates));
+            let left = shell.run_with_input(&args, block(&page, command));
             assert_eq!(left.out, documents, "{source}\n{}", left.err);
         }
         let left = shell.run_with_input(&["apply", "-f", "-"], documents);

@@ -31,8 +31,15 @@ pub fn read_documents(bytes: &[u8], now: UnixMs) {
 /// Imports a file. `choice` selects the importer and the format. `apply` must find each job in the output, and each failure.
 pub fn import(choice: u8, bytes: &[u8], now: UnixMs) {
     let Ok(text) = encoding::document(bytes) else { return };
-    use Importer::{Cronicle, Crontab, Dkron, Kubernetes, Systemd};
+    use Importer::{Cronicle, Crontab, Dkron, Kubernetes, KubernetesPods, Systemd};
     let importer = [Crontab(Some(false)), Crontab(Some(true)), Systemd, Kubernetes, Dkron, Cronicle][usize::from(choice % 6)];
+    if importer == Kubernetes {
+        import_by(KubernetesPods, choice, text.clone(), now);
+    }
+    import_by(importer, choice, text, now);
+}
+
+fn import_by(importer: Importer, choice: u8, text: encoding::Text, now: UnixMs) {
     let (mut import, source) = (Import::default(), Source { path: "f".to_owned(), full_path: Default::default(), text });
     importer.read(vec![source], &mut (), "Europe/Berlin", &mut import);
     let Output { text, count, locks, failed, .. } =

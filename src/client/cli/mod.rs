@@ -148,6 +148,9 @@ pub enum ImportCommand {
     Kubernetes {
         #[command(flatten)]
         from: ImportFrom,
+        /// Run the jobs as Pods, and write a template for each into this directory, with its volumes and its service account.
+        #[arg(long, value_name = "DIR")]
+        pod_templates: Option<PathBuf>,
     },
     /// Convert Dkron jobs: `curl localhost:8080/v1/jobs | chrono-flow import dkron`.
     Dkron {

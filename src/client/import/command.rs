@@ -4,7 +4,7 @@ use jiff::tz::TimeZone;
 
 use crate::cli::ImportCommand;
 use crate::failure::{Failure, Outcome};
-use crate::screen::Screen;
+use crate::screen::{Screen, note};
 use chrono_flow_api::documents::import::{Import, Importer, is_read_by_cron};
 use chrono_flow_model::schedule::Schedule;
 
@@ -25,28 +25,36 @@ fn local_zone() -> String {
 }
 
 pub fn run(screen: &Screen, command: ImportCommand) -> Outcome {
+    let mut template_dir = None;
     let (from, wanted, importer) = match &command {
         ImportCommand::Crontab { from, system } => (from, CRONTABS, Importer::Crontab(*system)),
         ImportCommand::Systemd { from } => (from, TIMERS, Importer::Systemd),
-        ImportCommand::Kubernetes { from } => (from, DATA, Importer::Kubernetes),
+        ImportCommand::Kubernetes { from, pod_templates: None } => (from, DATA, Importer::Kubernetes),
+        ImportCommand::Kubernetes { from, pod_templates: Some(dir) } => {
+            template_dir = Some(dir.as_path());
+            (from, DATA, Importer::KubernetesPods)
+        }
         ImportCommand::Dkron { from } => (from, DATA, Importer::Dkron),
         ImportCommand::Cronicle { from } => (from, ALL, Importer::Cronicle),
     };
     if let Some(zone) = &from.time_zone {
         Schedule::parse("@daily", Some(zone), 0, screen.now).map_err(|error| Failure::Usage(format!("--time-zone: {error}")))?;
     }
-    let is_in_utc = importer == Importer::Kubernetes;
+    let is_in_utc = matches!(command, ImportCommand::Kubernetes { .. });
     let zone = &from.time_zone.clone().unwrap_or_else(|| if is_in_utc { "UTC".to_owned() } else { local_zone() });
     let (mut input, mut all) = (Input::new(), Import::default());
     let sources = match input.sources(&from.files, &wanted, importer, &mut all) {
         // The output must tell `apply` about this failure too.
         Err(Failure::Failed(why)) => {
             all.fail("the input", why);
-            return print(screen, all, None);
+            return print(screen, all, None, None);
         }
         sources => sources?,
     };
     importer.read(sources, &mut input, zone, &mut all);
     input.report_skipped(&mut all);
-    print(screen, all, from.folder.as_deref())
+    if importer == Importer::Kubernetes && !all.jobs.is_empty() {
+        note("note: to run these jobs as Pods, with their images, volumes and service accounts, add --pod-templates DIR");
+    }
+    print(screen, all, from.folder.as_deref(), template_dir)
 }

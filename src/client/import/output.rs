@@ -1,14 +1,21 @@
 //! Prints the result: documents on standard output, and everything that can't be converted on standard error.
 
+use std::path::Path;
+
 use crate::apply::Screenful;
 use crate::cli::Format;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::documents::fields::{MESSAGE_CHARS_MAX, cut};
-use chrono_flow_api::documents::import::{Import, Output, Syntax, WARNINGS_MAX, convert};
+use chrono_flow_api::documents::import::{Import, Output, Syntax, WARNINGS_MAX, convert_and_save};
+use chrono_flow_platform::os::files::name_of;
 
-pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
-    let output = convert(import, folder, if screen.format == Format::Json { Syntax::Json } else { Syntax::Yaml }, screen.now);
+use super::templates;
+
+pub fn print(screen: &Screen, import: Import, folder: Option<&str>, template_dir: Option<&Path>) -> Outcome {
+    let syntax = if screen.format == Format::Json { Syntax::Json } else { Syntax::Yaml };
+    let save = |path: &str, text: &str| template_dir.map_or(Ok(()), |dir| templates::save(&dir.join(path), text));
+    let output = convert_and_save(import, folder, syntax, screen.now, save);
     let Output { text, count, failed, lost, notes, .. } = &output;
     notes.iter().for_each(|[_, source, text]| note(format_args!("{source}: {text}")));
     screen.raw(text.as_bytes())?;
@@ -24,6 +31,10 @@ pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
     }
     errors.finish();
     output.advice_on_users().into_iter().for_each(note);
+    if let Some(dir) = template_dir.filter(|_| *count > 0).map(name_of) {
+        note(format_args!("The templates are in {dir}. Give them to workers with --containers kubernetes and a role in their namespaces."));
+        note("A template opens its service account, Secrets and volumes to all editors of its folder. Without a folder: to all editors.");
+    }
     let jobs = if *count == 1 { "1 job".to_owned() } else { format!("{count} jobs") };
     note(format_args!("{jobs} converted. Not converted: {}. Warnings: {}.", failed.len(), lost.len()));
     Ok(u8::from(!failed.is_empty()))

@@ -24,6 +24,8 @@ pub struct Carried {
     /// A limit for its runs at once that `overlap` can't express.
     pub runs_max: Option<u64>,
     pub group: Option<Group>,
+    /// The manifest for `container.template`.
+    pub pod_template: Option<Value>,
 }
 
 /// The place of a job in a chain, by the ids of the other program.

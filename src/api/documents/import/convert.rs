@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::documents::kinds::{Kind, World};
 use crate::warnings::carriage_return;
 use chrono_flow_model::input::tree::{frame, write};
+use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::schedule::{self, Schedule};
 use chrono_flow_model::text::{shell, visible, visible_json};
 use chrono_flow_model::{JobSpec, UnixMs, form};
@@ -51,6 +52,17 @@ impl Output {
 
 /// Checks the jobs, and formats the valid ones. If anything has failed, the text says so to `apply`.
 pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs) -> Output {
+    convert_and_save(import, folder, syntax, now, |_, _| Ok(()))
+}
+
+/// Also gives the relative path and the text of each Pod template to `save`. Its error fails that job.
+pub fn convert_and_save(
+    import: Import,
+    folder: Option<&str>,
+    syntax: Syntax,
+    now: UnixMs,
+    save: impl Fn(&str, &str) -> Result<(), String>,
+) -> Output {
     let Import { mut jobs, mut lost, mut failed, gaps, .. } = import;
     let is_empty = !gaps.is_empty() || jobs.is_empty();
     // A page has no mark that protects a later `--prune`, and nothing to apply.
@@ -64,7 +76,11 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
     let pretty = |value: Value| format!("  {}", visible_json(&format!("{value:#}")).replace('\n', "\n  "));
     jobs.retain_mut(|job| {
         job.name = names.unused(&format!("{folder}{}", job.name));
-        check(job, now).map_err(|why| failed.push((job.source.clone(), why))).is_ok()
+        let saved = name_template(job).and_then(|file| {
+            check(job, now)?;
+            file.map_or(Ok(()), |(path, text)| save(&path, &text))
+        });
+        saved.map_err(|why| failed.push((job.source.clone(), why))).is_ok()
     });
     chains::link(&mut jobs, &mut lost);
     for lock in chains::locks(&mut jobs, &folder) {
@@ -95,6 +111,21 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
         frame::around(&(texts.join("---\n") + &more), mark)
     };
     Output { text, count, locks, failed, lost, notes: all_notes, users }
+}
+
+/// Names the Pod template after its job. Returns the path and the text of its file.
+fn name_template(job: &mut Carried) -> Result<Option<(String, String)>, String> {
+    let Some(Value::Object(manifest)) = job.pod_template.take() else { return Ok(None) };
+    if job.name.split('/').any(|part| part.trim().is_empty() || part.starts_with('.')) {
+        return Err(format!("`{}` can't be the path of a template, because a part is empty or begins with a dot", job.name));
+    }
+    // The template `default` would apply to the other jobs of the folder too. No CronJob has `_` in its name.
+    let path = if split(&job.name).1 == "default" { format!("{}_job", job.name) } else { job.name.clone() };
+    let (folder, name) = split(&path);
+    job.fields["container"]["template"] = name.into();
+    let folder = if folder.is_empty() { "any folder".to_owned() } else { format!("`{}` and its subfolders", visible(folder)) };
+    let head = format!("# Editors of {folder} can run their own commands with this service account, these Secrets and these volumes.\n");
+    Ok(Some((format!("{path}.yaml"), head + &write::yaml(&manifest))))
 }
 
 /// Checks a job, and adds a note about clock changes. The error says why the job is not possible.

@@ -19,7 +19,7 @@ mod systemd;
 mod units;
 
 pub use carried::{Import, Source};
-pub use convert::{Output, Syntax, WARNINGS_MAX, convert};
+pub use convert::{Output, Syntax, WARNINGS_MAX, convert, convert_and_save};
 pub use crontab::is_read as is_read_by_cron;
 pub use importer::Importer;
 pub use systemd::Disk;

@@ -17,7 +17,7 @@ const UNITS: &[(&str, f64)] = &[
 ];
 
 /// Parses `500m`, `1.5` or `128Mi`.
-fn quantity(value: &Value) -> Option<f64> {
+pub fn quantity(value: &Value) -> Option<f64> {
     let text = match value {
         Value::String(text) => text.trim(),
         number => return number.as_f64(),

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::reader::{Node, Reader};
-use super::{go, job, pod};
+use super::{go, job, pod, pod_template};
 use crate::documents::import::carried::{Carried, Import};
 use chrono_flow_model::input::encoding::Text;
 use chrono_flow_model::limits;
@@ -33,16 +33,31 @@ const TOOLS: &[&str] = &[
     "checksum/",
 ];
 
+#[derive(Clone, Copy)]
+struct Options<'a> {
+    zone: &'a str,
+    /// The jobs run as Pods, and not as commands of a worker.
+    has_pods: bool,
+}
+
 pub fn read(path: &str, text: &Text, zone: &str, import: &mut Import) {
+    read_with(path, text, Options { zone, has_pods: false }, import);
+}
+
+pub fn read_as_pods(path: &str, text: &Text, zone: &str, import: &mut Import) {
+    read_with(path, text, Options { zone, has_pods: true }, import);
+}
+
+fn read_with(path: &str, text: &Text, options: Options, import: &mut Import) {
     let reader = Reader::of(text);
     job::for_documents(path, text, import, |place, document, import| {
-        let reading = reader.read(document, |object| object_or_list(place, object, None, zone, import));
+        let reading = reader.read(document, |object| object_or_list(place, object, None, options, import));
         job::add(place, reading, import);
     });
 }
 
 /// `listed` is the kind of the items in the list around the object. The API leaves it out of the items.
-fn object_or_list(place: &str, object: &Node, listed: Option<&str>, zone: &str, import: &mut Import) -> Option<Carried> {
+fn object_or_list(place: &str, object: &Node, listed: Option<&str>, options: Options, import: &mut Import) -> Option<Carried> {
     let (kind, items) = (object.get("kind"), object.get("items"));
     object.dismiss_keys(&["apiVersion"]);
     let kind = match listed.or(items.is_list().then_some("List")) {
@@ -51,7 +66,7 @@ fn object_or_list(place: &str, object: &Node, listed: Option<&str>, zone: &str, 
     };
     let lowercase = kind.to_ascii_lowercase();
     if lowercase == "cronjob" {
-        return Some(cron_job(place, object, zone));
+        return Some(cron_job(place, object, options));
     }
     if !matches!(lowercase.as_str(), "list" | "cronjoblist") {
         let name = object.cosmetic().get("metadata").get("name");
@@ -65,26 +80,33 @@ fn object_or_list(place: &str, object: &Node, listed: Option<&str>, zone: &str, 
     object.dismiss_keys(&["metadata"]);
     let listed = (lowercase == "cronjoblist").then_some("CronJob");
     for (index, item) in items.required().items().iter().enumerate() {
-        let reading = item.record(|item| object_or_list(place, item, listed, zone, import));
+        let reading = item.record(|item| object_or_list(place, item, listed, options, import));
         job::add(&format!("{place}: items[{index}]"), reading, import);
     }
     None
 }
 
-fn cron_job(place: &str, object: &Node, zone: &str) -> Carried {
+fn cron_job(place: &str, object: &Node, options: Options) -> Carried {
     let (metadata, spec) = (object.get("metadata"), object.get("spec"));
     let generated = job::name(&metadata.get("generateName")).map(|name| name.trim_end_matches('-').to_owned());
     let name = job::name(&metadata.get("name")).or(generated).unwrap_or_else(|| "job".to_owned());
-    let name = job::name(&metadata.get("namespace")).map_or(name.clone(), |namespace| format!("{namespace}/{name}"));
+    let namespace = job::name(&metadata.get("namespace"));
+    let name = namespace.as_ref().map_or(name.clone(), |namespace| format!("{namespace}/{name}"));
     let mut job = Carried::new(format!("{place}: CronJob {name}"), name);
     object.dismiss_keys(&["status"]);
     set_metadata(&mut job, &metadata);
-    set_schedule(&mut job, &spec, zone);
+    set_schedule(&mut job, &spec, options.zone);
     set_missed_runs(&mut job, &spec);
     let (template, work) = (spec.get("jobTemplate"), spec.get("jobTemplate").get("spec"));
     set_attempts(&mut job, &work);
-    pod::set(&mut job, &work.get("template").get("spec"));
-    for metadata in [template.get("metadata"), work.get("template").get("metadata")] {
+    let mut unused = vec![template.get("metadata")];
+    if options.has_pods {
+        pod_template::set(&mut job, &work.get("template"), namespace);
+    } else {
+        pod::set(&mut job, &work.get("template").get("spec"));
+        unused.push(work.get("template").get("metadata"));
+    }
+    for metadata in unused {
         // These name and select the objects of a run, which don't exist here.
         metadata.cosmetic().dismiss_keys(&["name", "namespace", "labels", "creationTimestamp"]);
         set_annotations(&mut job, &metadata);

@@ -2,7 +2,8 @@
 //!
 //! - `reader`: the only way to a value of the input. It reports everything that an importer did not take.
 //! - `job`: the steps that all importers share. `go`: the notations of programs in Go.
-//! - `kubernetes` with `pod`, `dkron`, and `cronicle` with `cronicle_export`, `cronicle_plugin` and `cronicle_timing`: the importers.
+//! - The importers: `kubernetes` with `pod` and `pod_template`, `dkron`, and `cronicle` with `cronicle_export`, `cronicle_plugin` and
+//!   `cronicle_timing`.
 //! - `tests`: the tests that apply to all importers.
 
 pub mod cronicle;
@@ -14,6 +15,7 @@ mod go;
 mod job;
 pub mod kubernetes;
 mod pod;
+mod pod_template;
 mod reader;
 #[cfg(test)]
 mod tests;

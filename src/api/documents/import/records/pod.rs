@@ -53,11 +53,7 @@ pub fn set(job: &mut Carried, pod: &Node) {
     if let Some(account) = accounts.iter().find(|account| !account.is_empty() && !account.dismiss_if("default")) {
         account.lose("If the job calls the Kubernetes API, give it credentials in `env`");
     }
-    if let Some(deadline) = pod.get("activeDeadlineSeconds").count() {
-        job::limit_time(job, deadline);
-    }
-    let grace = pod.get("terminationGracePeriodSeconds").count().unwrap_or(GRACE_S_DEFAULT);
-    job.set_at_most("kill_grace_s", grace, limits::KILL_GRACE_S_MAX);
+    set_times(job, pod);
     let mut selector = Map::new();
     for (name, value) in pod.get("nodeSelector").entries() {
         selector.insert(job::label_name(name, &selector, &value).to_owned(), value.text().unwrap_or_default().into());
@@ -67,6 +63,14 @@ pub fn set(job: &mut Carried, pod: &Node) {
         set_container(job, first);
         others.iter().for_each(|other| other.warn("it is not converted. A run is one command, that of the first container"));
     }
+}
+
+pub fn set_times(job: &mut Carried, pod: &Node) {
+    if let Some(deadline) = pod.get("activeDeadlineSeconds").count() {
+        job::limit_time(job, deadline);
+    }
+    let grace = pod.get("terminationGracePeriodSeconds").count().unwrap_or(GRACE_S_DEFAULT);
+    job.set_at_most("kill_grace_s", grace, limits::KILL_GRACE_S_MAX);
 }
 
 fn set_container(job: &mut Carried, container: &Node) {
@@ -143,39 +147,53 @@ impl Variables {
         }
     }
 
-    /// Replaces `$(NAME)` by its value and `$$` by `$`, as Kubernetes does. A reference without a known value stays.
     fn expand(&mut self, node: &Node) -> String {
-        let text = node.text().unwrap_or_default();
-        let (mut expanded, mut rest) = (String::new(), text.as_str());
-        // Without this, each `$(` that is never closed would search to the end of the text.
-        let unclosed_bytes = text.len() - text.rfind(')').map_or(0, |at| at + 1);
-        while let Some((before, after)) = rest.split_once('$') {
-            expanded.push_str(before);
-            let inside = after.strip_prefix('(').filter(|inside| inside.len() > unclosed_bytes);
-            let Some((name, behind)) = inside.and_then(|inside| inside.split_once(')')) else {
-                expanded.push('$');
-                rest = after.strip_prefix('$').unwrap_or(after);
-                continue;
-            };
-            match self.env.get(name) {
-                Some(Value::String(value)) if value.len() > self.room_bytes => {
-                    let why = format!("the values of the references are too large; allowed: {EXPANDED_BYTES_MAX} bytes together");
-                    return node.refuse(why).unwrap_or_default();
-                }
-                Some(Value::String(value)) => {
-                    self.room_bytes -= value.len();
-                    expanded.push_str(value);
-                }
-                secret => {
-                    // `$(date)` is for a shell. A name in capitals can come from `envFrom` or from the cluster.
-                    if secret.is_some() || name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_') {
-                        node.warn(format!("`$({name})` stays, because its value is not known here. In `command`, write `\"${name}\"`"));
-                    }
-                    expanded.extend(["$(", name, ")"]);
-                }
+        let mut is_too_large = false;
+        let expanded = expand(&node.text().unwrap_or_default(), |name| match self.env.get(name) {
+            Some(Value::String(value)) if value.len() > self.room_bytes => {
+                is_too_large = true;
+                None
             }
-            rest = behind;
+            Some(Value::String(value)) => {
+                self.room_bytes -= value.len();
+                Some(value.clone())
+            }
+            secret => {
+                // `$(date)` is for a shell. A name in capitals can come from `envFrom` or from the cluster.
+                if secret.is_some() || is_in_capitals(name) {
+                    node.warn(format!("`$({name})` stays, because its value is not known here. In `command`, write `\"${name}\"`"));
+                }
+                None
+            }
+        });
+        if is_too_large {
+            let why = format!("the values of the references are too large; allowed: {EXPANDED_BYTES_MAX} bytes together");
+            return node.refuse(why).unwrap_or_default();
         }
-        expanded + rest
+        expanded
     }
+}
+
+pub fn is_in_capitals(name: &str) -> bool {
+    name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
+}
+
+/// Replaces `$(NAME)` by its value and `$$` by `$`, as Kubernetes does. A reference without a value stays.
+pub fn expand(text: &str, mut value_of: impl FnMut(&str) -> Option<String>) -> String {
+    let mut expanded = String::new();
+    let mut rest = text;
+    // Without this, each `$(` that is never closed would search to the end of the text.
+    let unclosed_bytes = text.len() - text.rfind(')').map_or(0, |at| at + 1);
+    while let Some((before, after)) = rest.split_once('$') {
+        expanded.push_str(before);
+        let inside = after.strip_prefix('(').filter(|inside| inside.len() > unclosed_bytes);
+        let Some((name, behind)) = inside.and_then(|inside| inside.split_once(')')) else {
+            expanded.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+            continue;
+        };
+        expanded += &value_of(name).unwrap_or_else(|| format!("$({name})"));
+        rest = behind;
+    }
+    expanded + rest
 }

@@ -151,8 +151,24 @@ impl Node<'_> {
         if self.is_absent() {
             return None;
         }
-        let parsed = self.scalar().and_then(|text| parse(&text));
+        let parsed = self.peek().and_then(|text| parse(&text));
         parsed.or_else(|| self.refuse(format!("found {}; allowed: {allowed}", form::shown(self.value))))
+    }
+
+    /// Takes everything in this value that is not taken yet, as it is written.
+    pub fn take_rest(&self) -> Value {
+        let rest = self.rest().unwrap_or_default();
+        self.dismiss();
+        rest
+    }
+
+    /// The text of a scalar, without taking it.
+    pub fn peek(&self) -> Option<String> {
+        match self.value {
+            Value::String(text) => Some(text.clone()),
+            Value::Bool(_) | Value::Number(_) => Some(self.value.to_string()),
+            _ => None,
+        }
     }
 
     /// Makes it an error if there is no value.
@@ -194,7 +210,7 @@ impl Node<'_> {
 
     /// Dismisses the value if it is this default. Returns whether it is.
     pub fn dismiss_if(&self, default: &str) -> bool {
-        let is_default = self.scalar().is_some_and(|text| text.eq_ignore_ascii_case(default) || text.strip_suffix(".0") == Some(default));
+        let is_default = self.peek().is_some_and(|text| text.eq_ignore_ascii_case(default) || text.strip_suffix(".0") == Some(default));
         if is_default {
             self.dismiss();
         }
@@ -204,7 +220,7 @@ impl Node<'_> {
     /// Warns about a setting that we don't have, unless it is empty or switched off. Returns whether it warned.
     pub fn lose(&self, advice: impl Display) -> bool {
         self.dismiss();
-        let is_on = !self.is_empty() && self.scalar().and_then(|text| flag(&text)) != Some(false);
+        let is_on = !self.is_empty() && self.peek().and_then(|text| flag(&text)) != Some(false);
         if is_on {
             self.warn(format!("it is not converted. {advice}"));
         }
@@ -226,6 +242,11 @@ impl Node<'_> {
 
     pub fn warn(&self, what: impl Display) {
         self.dismiss();
+        self.remark(what);
+    }
+
+    /// Warns about a value without taking it.
+    pub fn remark(&self, what: impl Display) {
         self.log.warnings.borrow_mut().push(self.message(what));
     }
 
@@ -268,19 +289,28 @@ impl<'a> Node<'a> {
         self.value.is_null() || self.value.as_str() == Some("")
     }
 
-    fn scalar(&self) -> Option<String> {
-        match self.value {
-            Value::String(text) => Some(text.clone()),
-            Value::Bool(_) | Value::Number(_) => Some(self.value.to_string()),
-            _ => None,
-        }
-    }
-
     fn message(&self, what: impl Display) -> String {
         if self.path.is_empty() { what.to_string() } else { format!("`{}`: {what}", self.path) }
     }
 
-    fn report_the_rest(&self) {
+    /// None if all of the value is taken.
+    fn rest(&self) -> Option<Value> {
+        match self.seen() {
+            None => Some(self.value.clone()),
+            Some(Seen::Taken) => None,
+            Some(Seen::Opened) if self.is_list() => {
+                let items = Vec::from_iter(self.items().iter().filter_map(Node::rest));
+                (!items.is_empty()).then(|| items.into())
+            }
+            Some(Seen::Opened) => {
+                let members = Vec::from_iter(self.entries().into_iter().filter_map(|(key, member)| Some((key, member.rest()?))));
+                (!members.is_empty()).then(|| Value::from_iter(members))
+            }
+        }
+    }
+
+    /// Warns about each value that is not taken.
+    pub fn report_the_rest(&self) {
         match self.seen() {
             Some(Seen::Opened) if self.is_list() => self.items().iter().for_each(Node::report_the_rest),
             Some(Seen::Opened) => self.entries().iter().for_each(|(_, member)| member.report_the_rest()),
@@ -291,7 +321,7 @@ impl<'a> Node<'a> {
 }
 
 /// The booleans of YAML 1.1, of Go and of Cronicle, which stores numbers.
-fn flag(text: &str) -> Option<bool> {
+pub fn flag(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" => Some(true),
         "false" | "f" | "no" | "n" | "off" => Some(false),
