@@ -29,22 +29,39 @@ pub fn warnings(spec: &JobSpec) -> Vec<Warning> {
             let password =
                 in_commands(&script).or_else(|| text.split_whitespace().find_map(passwords::in_url).filter(|_| script.is_empty()));
             let all =
-                [ignored_shebang(text, shell), pipe_in_command(text, shell, &script), password.map(password_at), carriage_return(text)];
+                [ignored_shebang(text, shell), pipe_in_command(spec, text, &script), password.map(password_at), carriage_return(text)];
             all.map(|warning| warning.map(|warning| warning.at("command"))).to_vec()
         }
-        Some(Action::Exec(words)) => {
-            let script = [vec![words.iter().map(|word| word.to_string()).collect()]];
-            [inner_pipe(&script), in_commands(&script).map(password_at)].map(|warning| warning.map(|it| it.at("exec"))).to_vec()
-        }
+        Some(Action::Exec(_)) | None => of_program(spec),
         Some(Action::Http(request)) => secrets_as_text(request).map(Some).chain([unused_proxy(spec, request)]).collect(),
-        None => Vec::new(),
     };
     let is_text = |value: &EnvValue| matches!(value, EnvValue::Text(text) if looks_like_secret(text));
     let of_env =
         spec.env.iter().filter(|(_, value)| is_text(value)).map(|(name, _)| {
             Code::SecretAsText.warn(format!("The variable `{name}` gets this text, and no secret."), SECRET_FORM).at("env")
         });
-    found.into_iter().flatten().chain(of_env).collect()
+    let mut all = Vec::from_iter(found.into_iter().flatten().chain(of_env));
+    for warning in all.iter_mut().filter(|warning| spec.container.is_some() && warning.is(Code::PipeHidesFailure)) {
+        warning.remedy += " In an image without bash, such as Alpine, give these options to `/bin/sh`.";
+    }
+    all
+}
+
+/// The warnings about `exec` and `container.args`, which make one command.
+fn of_program(spec: &JobSpec) -> Vec<Option<Warning>> {
+    let check = |words: &Command, field: &str| {
+        let script = [vec![words.clone()]];
+        [inner_pipe(&script), in_commands(&script).map(password_at)].map(|warning| warning.map(|it| it.at(field)))
+    };
+    let mut words = Vec::from_iter(spec.exec.iter().flatten().map(|word| word.to_string()));
+    let of_exec = check(&words, "exec");
+    let Some(container) = &spec.container else { return of_exec.to_vec() };
+    if words.is_empty() && container.args.first().is_some_and(|first| first.starts_with('-')) {
+        // An image usually has the name of its entry point.
+        words.extend(base_name(&container.image).split([':', '@']).next().map(str::to_owned));
+    }
+    words.extend(container.args.iter().map(|word| word.to_string()));
+    of_exec.into_iter().zip(check(&words, "container.args")).map(|(of_exec, of_all)| of_exec.or(of_all)).collect()
 }
 
 pub fn idle_hides_failure(spec: &JobSpec) -> Option<Warning> {
@@ -132,13 +149,15 @@ fn sets_pipefail(pipeline: &Pipeline) -> bool {
     program(&pipeline[0]).is_some_and(|(name, arguments)| name == "set" && has_pipefail(arguments))
 }
 
-fn pipe_in_command(command: &str, shell: Option<&str>, script: &[Pipeline]) -> Option<Warning> {
+fn pipe_in_command(spec: &JobSpec, command: &str, script: &[Pipeline]) -> Option<Warning> {
+    let shell = spec.shell.as_deref();
     // A `#!` line that is ignored has a warning of its own, so this goes by the shell that it asks for.
     let wanted = shell_of_shebang(command).filter(|_| ignored_shebang(command, shell).is_some());
     let mut words = interpreter(wanted.as_deref().or(shell).unwrap_or("/bin/sh"));
     let knows_pipefail = words.first().is_some_and(|name| ["bash", "zsh", "ksh"].contains(&language(name)));
     let Some((index, text)) = hiding_pipe(script).filter(|_| !has_pipefail(&words)) else {
-        let is_unknown = shell.is_none() && wanted.is_none() && script.iter().any(sets_pipefail);
+        // The `/bin/sh` of many images knows it.
+        let is_unknown = spec.container.is_none() && shell.is_none() && wanted.is_none() && script.iter().any(sets_pipefail);
         let text = "On Debian and Ubuntu, `/bin/sh` may not know `set -o pipefail`, and then stops there.";
         return is_unknown.then(|| Code::PipeHidesFailure.warn(text, "Set `shell` to `/bin/bash`.")).or_else(|| inner_pipe(script));
     };
@@ -223,7 +242,8 @@ fn unused_proxy(spec: &JobSpec, request: &HttpRequest) -> Option<Warning> {
 
 /// Whether a command asks the clock for the date, and never names its due time.
 pub fn reads_clock(spec: &JobSpec) -> bool {
-    let texts = || spec.command.iter().chain(spec.exec.iter().flatten()).chain(&spec.stdin);
+    let arguments = || spec.container.iter().flat_map(|container| &container.args);
+    let texts = || spec.command.iter().chain(spec.exec.iter().flatten()).chain(arguments()).chain(&spec.stdin);
     texts().any(|text| calls_date(text)) && !texts().any(|text| text.contains(DATE_VARIABLE) || text.contains("CHRONO_FLOW_SCHEDULED_AT"))
 }
 

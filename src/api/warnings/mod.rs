@@ -3,11 +3,12 @@
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
 //! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
-//! - `parameters`: one that may be missing in a path. `expansion`: those of a request.
+//! - `parameters`: one that may be missing in a path. `expansion`: those of a request. `container`: those of an image and its arguments.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
 
 mod action;
+mod container;
 mod deadline;
 mod expansion;
 mod parameters;
@@ -33,6 +34,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     all.extend(action::idle_hides_failure(spec));
     all.extend(parameters::in_path(spec));
     all.extend(expansion::warning(spec));
+    all.extend(container::warnings(spec));
     all.extend(secrets::unknown(spec, around));
     all.extend(times::of_schedule(job, agenda.as_ref(), now));
     all.extend(times::catch_up_defeated(job, now));

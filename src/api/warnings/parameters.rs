@@ -6,7 +6,8 @@ use super::action::is_for_shell;
 use super::script::{self, program};
 
 pub fn in_path(spec: &JobSpec) -> Option<Warning> {
-    let may_be_unset = |name: &str| !spec.env.contains_key(name) && !["HOME", "USER", "LOGNAME", "PATH"].contains(&name);
+    let always_set: &[&str] = if spec.container.is_some() { &["HOME", "PATH"] } else { &["HOME", "USER", "LOGNAME", "PATH"] };
+    let may_be_unset = |name: &str| !spec.env.contains_key(name) && !always_set.contains(&name);
     let mut names = spec.declared().iter().filter(|it| it.default.is_none() && !it.needs_value() && may_be_unset(it.name)).peekable();
     // A step gets its values from earlier steps.
     names.peek().filter(|_| spec.after.is_empty())?;

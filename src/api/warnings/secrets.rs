@@ -24,7 +24,8 @@ pub fn unknown(job: &JobSpec, around: &dyn Around) -> Vec<Warning> {
             None => format!("Store it with `chrono-flow secret set {}`, or correct the name.", operand(&places(&job.name, name).next()?)),
         };
         let variable = job.env.iter().find(|(_, value)| matches!(value, EnvValue::Secret(its) if its == name));
-        Some(Code::UnknownSecret.warn(text, remedy).at(variable.map_or("http".to_owned(), |(variable, _)| format!("env.{variable}"))))
+        let other = if job.container.is_some() { "container.login" } else { "http" };
+        Some(Code::UnknownSecret.warn(text, remedy).at(variable.map_or(other.to_owned(), |(variable, _)| format!("env.{variable}"))))
     };
     named_by(job).into_iter().filter_map(check).take(UNKNOWN_MAX).filter(|it| !it.is_among(&job.ignore_warnings)).collect()
 }

@@ -22,6 +22,7 @@ pub enum Code {
     NotExpanded,
     UnknownName,
     ParameterUnused,
+    StaleImage,
     ForeignSchedule,
     BusinessDayMissed,
     NoComingRun,
