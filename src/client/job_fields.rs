@@ -50,6 +50,14 @@ pub fn overlay(fields: &mut Map<String, Value>, change: Map<String, Value>) {
     }
 }
 
+/// The body of a `PUT` that replaces `stored`. The server removes a container only if the body says so.
+pub fn replacing(stored: &Value, mut fields: Map<String, Value>) -> Value {
+    if stored["container"].is_object() {
+        fields.entry("container").or_insert(Value::Null);
+    }
+    fields.into()
+}
+
 /// Reads a file whose name the user has given. `-` stands for standard input.
 pub fn text_of(path: &Path, bytes_max: usize) -> Result<Text, Failure> {
     files::document(path, bytes_max).map_err(|error| match error.kind() {

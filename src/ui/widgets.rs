@@ -5,7 +5,8 @@ use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use chrono_flow_model::Warning;
-use chrono_flow_model::{Cause, Fates, Run, RunState, Trouble, Values, Verdict};
+use chrono_flow_model::text::shell::quoted;
+use chrono_flow_model::{JobSpec, Cause, Fates, Run, RunState, Trouble, Values, Verdict};
 
 use super::time::Clock;
 
@@ -241,6 +242,17 @@ pub fn select(name: &str, label: &str, chosen: &str, options: &[(&str, &str)]) -
         div.field {
             label { (label) select name=(name) { @for (value, text) in options { option value=(value) selected[*value == chosen] { (text) } } } }
         }
+    }
+}
+
+/// The label and the text of `exec` with `container.args`.
+pub fn program(spec: &JobSpec) -> (&'static str, String) {
+    let words = spec.exec.iter().flatten().chain(spec.container.iter().flat_map(|container| &container.args));
+    let text = Vec::from_iter(words.map(|word| quoted(word))).join(" ");
+    match spec.exec {
+        Some(_) => ("Program", text),
+        None if text.is_empty() => ("Command", "(that of the image)".to_owned()),
+        None => ("Arguments", text),
     }
 }
 

@@ -13,6 +13,11 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("docs/install.md", &["cargo install"]),
     // tests/compose/walk.rs runs these.
     ("docs/compose.md", &[""]),
+    // tests/containers does the same on real back ends.
+    ("docs/containers.md", &[""]),
+    ("docs/container-workers.md", &[""]),
+    ("docs/pods.md", &[""]),
+    ("docs/helm.md", &[""]),
     // generated.rs runs this.
     ("docs/api.md", &["openapi-python-client"]),
     // notified.rs runs these.

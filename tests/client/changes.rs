@@ -52,6 +52,9 @@ fn flag(path: &str, schema: &Value) -> String {
         "http.follow_redirects" | "http.obey_retry_after" | "http.expand" | "http.reuse_connection" => "false",
         "http.final_status" => "404",
         "http.sign" => return "--http-sign-secret=two".into(),
+        "container.login" => return "--container-login-secret=two".into(),
+        "container.pull" => "never",
+        "container.mounts" => "/b:/b",
         "is_enabled" => "true",
         _ if form::takes(schema, "integer") => "20",
         _ if schema["additionalProperties"].is_object() => "NEW=1",
@@ -88,6 +91,10 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
     for action in [
         json!({"name": "a/c", "command": "x", "shell": "sh", "stdin": "i", "idle_exit_codes": [8]}),
         json!({"name": "a/h", "http": request}),
+        json!({"name": "a/docker", "on_worker_lost": "wait", "container": {
+            "image": "a:1", "pull": "always", "args": ["a"], "login": {"secret": "a"}, "mounts": ["/a:/a"], "network": "a",
+        }}),
+        json!({"name": "a/pod", "on_worker_lost": "wait", "user": null, "processes_max": null, "container": {"image": "a:1", "template": "a"}}),
     ] {
         let mut job = common();
         job.as_object_mut().unwrap().extend(action.as_object().unwrap().clone());
@@ -103,7 +110,11 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
             parent.extend(after.pointer(pointer).map(|value| (field.to_owned(), value.clone())));
             form::properties(JobSpec::schema()).for_each(|(field, _)| assert_eq!(after[field], before[field], "{flags:?}"));
         };
-        let is_own = |(path, _): &mut (String, &Value)| action["http"].is_object() || !path.starts_with("http.");
+        let is_own = |(path, _): &mut (String, &Value)| match path.split_once('.') {
+            Some(("http", _)) => action["http"].is_object(),
+            Some(("container", field)) => !action["container"][field].is_null(),
+            _ => true,
+        };
         for (path, schema) in left.extract_if(.., is_own).collect::<Vec<_>>() {
             assert_only(&pointer(&path), &[&flag(&path, schema)]);
         }
@@ -121,7 +132,7 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
     shell.ok(&["folder", "notify", "a", "to=one", "remind_after_s=1h"]);
     for format in ["yaml", "json"] {
         let left = shell.run_with_input(&["apply", "-f", "-", "--prune", "/"], &shell.ok(&["export", "-o", format]));
-        assert_eq!((left.code, &*left.out), (0, "no changes: 12 up to date\n"), "{}", left.err);
+        assert_eq!((left.code, &*left.out), (0, "no changes: 14 up to date\n"), "{}", left.err);
     }
 }
 

@@ -14,6 +14,7 @@ mod chains;
 mod changes;
 mod check;
 mod completion;
+mod containers;
 mod cron;
 mod docs;
 mod documents;

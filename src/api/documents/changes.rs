@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use crate::views::fields::fields;
 use chrono_flow_model::jobs::spec::url_without_secrets;
 use chrono_flow_model::notifications::target::HIDDEN;
-use chrono_flow_model::{Action, Calendar, JobSpec};
+use chrono_flow_model::{Action, Calendar, JobSpec, form};
 
 use super::fields::{cut, need_in_words, some_of};
 
@@ -135,6 +135,12 @@ fn compare(path: &str, before: &Value, after: &Value, schema: &Value, is_secret:
     if before == after {
         return;
     }
+    // One line for a whole container would be cut before its mounts and its template.
+    if path == "container" && before.is_null() {
+        let defaults = form::properties(schema).filter(|(name, _)| *name != "image").map(|(name, it)| (name, &it["default"]));
+        let empty = defaults.filter(|(name, _)| after.get(name).is_some()).map(|(name, default)| (name, default.clone())).collect();
+        return compare(path, &empty, after, schema, is_secret, changes);
+    }
     // A parameter without a default has the value null, so only its name shows the change.
     let has_more = |one: &Map<_, Value>, other: &Map<_, _>| one.iter().any(|(name, value)| value.is_null() && !other.contains_key(name));
     let objects = before.as_object().zip(after.as_object());
@@ -188,7 +194,21 @@ pub fn calendar_lines(fields: &Map<String, Value>) -> Vec<String> {
 
 /// The lines that say what a new job does.
 pub fn action_lines(job: &JobSpec) -> Vec<String> {
-    let line = |name: &str, text: &str| format!("    {name}: {}", cut(text, COMMAND_CHARS_MAX));
+    let mut lines = command_lines(job);
+    if let Value::Object(mut container) = json!(job.container) {
+        form::shorten(&mut container, &JobSpec::schema()["properties"]["container"]);
+        for (name, value) in container {
+            lines.push(line(&format!("container.{name}"), &value.as_str().map_or_else(|| value.to_string(), str::to_owned)));
+        }
+    }
+    lines
+}
+
+fn line(name: &str, text: &str) -> String {
+    format!("    {name}: {}", cut(text, COMMAND_CHARS_MAX))
+}
+
+fn command_lines(job: &JobSpec) -> Vec<String> {
     match job.action() {
         Some(Action::Command(command)) => {
             let lines: Vec<&str> = command.split_terminator('\n').collect();

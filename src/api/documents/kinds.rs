@@ -244,7 +244,7 @@ fn describe(document: Document) -> Kind {
 impl Kind {
     pub fn of(fields: &Map<String, Value>) -> &'static Kind {
         // A job has the field `calendar` too.
-        let is_job = || fields!(JobSpec, name, schedule, command, exec, http).iter().any(|name| fields.contains_key(*name));
+        let is_job = || fields!(JobSpec, name, schedule, command, exec, http, container).iter().any(|name| fields.contains_key(*name));
         KINDS.iter().find(|kind| fields.contains_key(kind.key) && !(kind.key == CALENDAR && is_job())).unwrap_or(Kind::job())
     }
 

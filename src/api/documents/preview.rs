@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::views::fields::field;
+use crate::views::fields::fields;
 use crate::views::jobs::in_words;
 use chrono_flow_model::{JobId, JobSpec, Marks};
 
@@ -128,7 +128,7 @@ fn clash(step: &Step) -> Option<String> {
     let changes = |names: &[&str]| step.changes.iter().any(|change| names.iter().any(|name| change.path.split('.').next() == Some(name)));
     let name = &step.name;
     match step.action {
-        Action::Change if changes(&[field!(JobSpec, command), field!(JobSpec, exec), field!(JobSpec, http)]) => Some(format!(
+        Action::Change if changes(&fields!(JobSpec, command, exec, http, container)) => Some(format!(
             "the job `{name}` exists and runs something else, and this plan replaces it. To keep both, change the name in the YAML, or \
              choose another folder"
         )),

@@ -115,5 +115,5 @@ fn looks_like_documents(path: &Path) -> bool {
     let mut documents = Documents::default();
     documents.add(&name, &files::document(path, SMALL_FILE_BYTES_MAX).unwrap_or_default());
     let has = |document: &Document, keys: &[&str]| keys.iter().any(|key| document.fields.contains_key(*key));
-    documents.read.iter().any(|document| has(document, &["name"]) && has(document, &["command", "exec", "http"]))
+    documents.read.iter().any(|document| has(document, &["name"]) && has(document, &["command", "exec", "http", "container"]))
 }

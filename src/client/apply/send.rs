@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::{Api, Ask};
 use crate::failure::{Failure, Problem};
-use crate::many;
+use crate::{job_fields, many};
 use crate::screen::{note, warn};
 use chrono_flow_api::documents::calendars::effects;
 use chrono_flow_api::documents::fields::size;
@@ -21,7 +21,7 @@ use chrono_flow_api::views::jobs::{Deleted, FolderChanged};
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary};
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_api::views::warnings::Warnings;
-use chrono_flow_model::Code;
+use chrono_flow_model::{Code, Warning};
 use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
 
@@ -105,7 +105,7 @@ fn create(api: &Api, jobs: Vec<Map<String, Value>>) -> Result<Vec<Result<u64, Fa
 
 fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
     let revision = format!("\"{}\"", step.there[field!(JobSummary, revision)]);
-    let body = || Some(Value::Object(step.fields.clone()));
+    let body = || Some(job_fields::replacing(&step.there, step.fields.clone()));
     let path = step.kind.path(&step.name) + query;
     let has_revision = step.kind.is_job() || step.kind.key == CALENDAR;
     let ask = match step.action {
@@ -154,7 +154,8 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
 
 /// The plan has shown the other warnings.
 fn warn_of_job(name: &str, warnings: &Warnings) {
-    for warning in warnings.details.iter().filter(|it| it.is(Code::MovedRunLost) || it.is(Code::UnknownSecret)) {
+    let is_of_workers = |it: &Warning| it.is(Code::RunsNowhere) && it.field.as_deref() == Some("container");
+    for warning in warnings.details.iter().filter(|it| it.is(Code::MovedRunLost) || it.is(Code::UnknownSecret) || is_of_workers(it)) {
         note(format_args!("warning: job `{name}`: {warning}"));
     }
 }

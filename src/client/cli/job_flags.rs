@@ -52,6 +52,8 @@ const AFTER: &str = "after";
 const NEEDS: &str = "needs";
 const CALENDAR: &str = "calendar";
 const BUSINESS_DAYS: &str = "business-days";
+/// The flags for lists in which a comma separates nothing.
+const WHOLE_VALUES: &[&str] = &["exec", "container-arg"];
 /// The flags for lists that need more help than their schema has, with their values and their help. An empty value is an empty list.
 const TIES: &[(&str, &str, &str)] = &[
     (AFTER, "JOB[:ON]", "Run after this job, instead of by a schedule. ON is success (default), failure or done. Repeatable. '': none."),
@@ -173,7 +175,7 @@ impl FromArgMatches for JobFields {
                 (Shape::List, texts) if TIES.iter().any(|(name, ..)| *name == flag.name) => {
                     texts.iter().flat_map(|text| words::list(text)).map(|text| tie(&flag.name, text)).collect::<Result<_, _>>()?
                 }
-                (Shape::List, texts) if flag.name == "exec" || texts.iter().any(|text| text.is_empty()) => {
+                (Shape::List, texts) if WHOLE_VALUES.contains(&&*flag.name) || texts.iter().any(|text| text.is_empty()) => {
                     texts.iter().map(|text| text.as_str()).collect()
                 }
                 (Shape::List, texts) => texts.iter().flat_map(|text| words::list(text)).collect(),

@@ -242,6 +242,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         () if name == NEEDS => lines(value, need),
         () if name == field!(JobSpec, parameters) => parameter_lines(value).unwrap_or_else(|| text(value)),
         () if name == LOCKS || name == DELETED_LINKS => lines(value, text),
+        () if name == field!(JobSpec, container) => container_lines(value),
         () if fields!(JobSpec, notify, http, fan_out).contains(&name) => text(&only_set(value)),
         () => text(value),
     };
@@ -283,6 +284,12 @@ fn parameter_lines(parameters: &Value) -> Option<String> {
         format!("{} ({default}): {allowed}{help}", parameter.name)
     });
     Some(Vec::from_iter(lines).join("\n"))
+}
+
+/// A line for each field that has a value.
+fn container_lines(container: &Value) -> String {
+    let fields = container.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null() && **value != json!([]));
+    Vec::from_iter(fields.map(|(name, value)| format!("{name}: {}", text(value)))).join("\n")
 }
 
 /// An object without the fields that are null.
@@ -374,7 +381,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found, path: &str) -> Outcome {
         let outcome = job_fields::parse(&edited).map_err(Failure::Failed).and_then(|mut job| {
             job.retain(|_, value| !value.is_null());
             // Fields that are missing in the document get their defaults.
-            api.call(&found.guard(Ask::send("PUT", path, Some(Value::Object(job)))))
+            api.call(&found.guard(Ask::send("PUT", path, Some(job_fields::replacing(&found.answer.read()?, job)))))
         });
         match outcome {
             Ok(answer) => return written(api, screen, "changed", &answer),

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::api::{Api, Ask};
 use crate::cli::WorkerCommand;
 use crate::failure::{Failure, Outcome};
-use crate::screen::{Screen, listed, note, pairs, warn};
+use crate::screen::{Screen, listed, note, or_empty, pairs, warn};
 use crate::times;
 use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use chrono_flow_api::views::escape::encode;
@@ -161,15 +161,20 @@ fn invitations(api: &Api, screen: &Screen) -> Outcome {
 }
 
 fn list(api: &Api, screen: &Screen) -> Outcome {
-    let row =
-        |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at, trouble, version, refusal, git_commit }| {
-            let [running, staged, slots] = [running, staged, slots].map(|count| count.to_string());
-            let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
-            let trouble = refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(trouble).unwrap_or_default();
-            let (lease, version) = (screen.when(lease_expires_at), with_commit(version.as_deref(), git_commit.as_deref()));
-            let address = if address.is_empty() { "dials-out".into() } else { address };
-            vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble]
-        };
-    let heading = ["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS", "VERSION", "TROUBLE"];
-    api.get("/workers")?.show_table(screen, &heading, row)
+    let row = |worker: WorkerSummary| {
+        let WorkerSummary { id, address, state, labels, .. } = worker;
+        let [running, staged, slots] = [worker.running, worker.staged, worker.slots].map(|count| count.to_string());
+        let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
+        let trouble = worker.refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(worker.trouble).unwrap_or_default();
+        let lease = screen.when(worker.lease_expires_at);
+        let version = with_commit(worker.version.as_deref(), worker.git_commit.as_deref());
+        let address = if address.is_empty() { "dials-out".into() } else { address };
+        let containers = or_empty(worker.containers) + if worker.only_containers { " only" } else { "" };
+        vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble, containers]
+    };
+    api.get("/workers")?.show(screen, |workers: Vec<WorkerSummary>| {
+        let mut heading = vec!["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS", "VERSION", "TROUBLE"];
+        heading.extend(workers.iter().any(|worker| worker.containers.is_some()).then_some("CONTAINERS"));
+        screen.table(&heading, workers.into_iter().map(row).collect())
+    })
 }

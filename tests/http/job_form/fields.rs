@@ -173,3 +173,22 @@ fn a_form_of_release_2_keeps_the_values_that_it_could_not_show() {
     let saved = server.get("/jobs/1").json();
     assert_eq!((&saved["exec"], &saved["env"], &saved["timeout_s"]), (&job["exec"], &job["env"], &json!(5)));
 }
+
+#[test]
+fn a_job_with_an_image_needs_no_command() {
+    let server = TestServer::start();
+    let form = || Page::open(&server, "/ui/new").with(&[("name", "a"), ("when", "manual")]);
+    assert!(form().with(&[("command", "x"), ("container.network", "none")]).save().errors()[0].contains("Image: Fill this in."));
+    assert!(form().with(&[("container.image", "a:1"), ("container.args", "--to b")]).save().errors()[0].contains("its own line"));
+    form().with(&[("container.image", " a:1 "), ("container.args", "--to\nb, c"), ("container.login.secret", "hub")]).saves();
+    let edit = || Page::open(&server, "/ui/jobs/1/edit");
+    edit().saves();
+    let job = server.get("/jobs/1").json();
+    let saved = ["image", "args", "login"].map(|name| &job["container"][name]);
+    assert_eq!(json!([job["command"], saved]), json!([null, ["a:1", ["--to", "b, c"], {"secret": "hub"}]]));
+
+    let emptied = edit().with(&[("container.image", ""), ("container.args", ""), ("container.login.secret", "")]);
+    assert!(emptied.save().errors()[0].contains("Type the command"));
+    emptied.with(&[("command", "x")]).saves();
+    assert!(server.get("/jobs/1").json()["container"].is_null());
+}

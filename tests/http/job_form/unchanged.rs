@@ -46,6 +46,11 @@ fn attempt(random: &mut Random, name: &str, schema: &Value) -> Value {
         // Most random ones contradict the body or the expected statuses, so few requests would be left.
         ("method", _) if random.chance(70) => random.pick(&["POST", "PUT", "PATCH", "DELETE"]).into(),
         ("final_status", _) => (0..random.below(3)).map(|_| random.pick(&[404, 410])).collect(),
+        // Few random fan-outs are valid.
+        ("fan_out", _) if random.chance(70) => json!({"shards": 400}),
+        ("image", _) => random.pick(&["debian", "r.example:5000/a/b:1.10"]).into(),
+        ("mounts", _) => (0..random.below(3)).map(|number| format!("/a b:/in{number}:ro")).collect(),
+        ("network" | "template", _) => random.pick(&["none", "null", "1.10"]).into(),
         ("to", _) => (0..random.below(4)).map(|_| random.pick(&["ops", "pager"])).collect(),
         (_, Some("date-time")) => random.pick(TIMES).into(),
         _ if !choices.is_empty() => random.pick(&choices).0.into(),
@@ -135,7 +140,8 @@ fn at<'a>(job: &'a Value, path: &str) -> &'a Value {
 /// The fields that docs/api.md says a change of this one takes with it, because they would contradict it.
 fn gives_way(path: &str, before: &Value) -> &'static [&'static str] {
     match path.split('.').next().unwrap() {
-        "http" if before["http"].is_null() => &["http", "command", "exec", "shell", "stdin", "idle_exit_codes"],
+        "http" if before["http"].is_null() => &["http", "command", "exec", "shell", "stdin", "idle_exit_codes", "container"],
+        "container" if before["container"].is_null() => &["container"],
         "command" => &["exec", "http"],
         "exec" => &["command", "http", "shell"],
         "schedule" | "at" | "after" => &["schedule", "at", "after", "business_days"],
@@ -184,7 +190,9 @@ fn a_patch_or_a_form_changes_only_the_field_that_it_names() {
             let is_text = !form::takes(schema, "array") || path == "exec";
             // The form shows times in the zone of the job, and they stay as they are shown.
             let is_moved = path == "time_zone" && ["at", "starts_at", "ends_at"].iter().any(|time| !job[time].is_null());
-            if is_text && !is_moved && has_one(&form) && has_one(&donor) && form.value(path) != donor.value(path) {
+            // Without its image, the whole container goes.
+            let is_removed = path == "container.image" && other["container"].is_null();
+            if is_text && !is_moved && !is_removed && has_one(&form) && has_one(&donor) && form.value(path) != donor.value(path) {
                 form.with(&[(path, donor.value(path))]).save();
                 typed += usize::from(assert_only(path, &job, &server.get(&address).json()));
                 restore();
@@ -197,7 +205,8 @@ fn a_patch_or_a_form_changes_only_the_field_that_it_names() {
 }
 
 fn without_nulls(mut job: Map<String, Value>) -> Value {
-    job.retain(|_, value| !value.is_null());
+    // A `PUT` removes a container only if it names the field.
+    job.retain(|name, value| !value.is_null() || name == "container");
     job.into()
 }
 

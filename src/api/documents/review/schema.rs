@@ -54,7 +54,7 @@ fn adapt(schema: &mut Value, name: &str) {
     let has_choices = !form::choices(schema).is_empty();
     let others: &[&str] = match () {
         () if form::takes(schema, "integer") && Unit::of_field(name) != Unit::Count => &["string"],
-        () if form::takes(schema, "array") && name != "exec" => &["string", "number"],
+        () if form::takes(schema, "array") && !["exec", "args"].contains(&name) => &["string", "number"],
         () if form::takes(schema, "string") && !has_choices => &["number", "boolean"],
         () => &[],
     };

@@ -131,7 +131,8 @@ impl Around for Planned<'_> {
 }
 
 fn action(job: &Map<String, Value>) -> Option<String> {
-    fields!(JobSpec, command, exec, http).iter().find_map(|name| job.get(*name)).map(Value::to_string)
+    let parts = fields!(JobSpec, command, exec, http, container).into_iter().filter_map(|name| job.get(name));
+    parts.map(Value::to_string).reduce(|all, part| all + &part)
 }
 
 fn pruned_by_action(plan: &Changes) -> HashMap<String, &str> {

@@ -150,7 +150,7 @@ impl<'a> Editing<'a> {
     fn warnings(&self, fields: &Map<String, Value>) -> Vec<Warning> {
         let (context, mut fields) = (self.visit.context, fields.clone());
         fields.entry("name").or_insert("new".into());
-        if !["exec", "http"].iter().any(|name| fields.contains_key(*name)) {
+        if !["exec", "http", "container"].iter().any(|name| fields.contains_key(*name)) {
             fields.entry("command").or_insert("true".into());
         }
         let Ok(spec) = job_json::parse(&fields, self.current.as_ref(), context.reading()) else { return Vec::new() };

@@ -82,6 +82,9 @@ fn squares(worker: &WorkerInfo) -> Markup {
 
 fn note(worker: &WorkerInfo, clock: &Clock) -> Markup {
     html! {
+        @if let Some(backend) = worker.containers {
+            span.muted { @if worker.only_containers { "Only containers, on " } @else { "Also containers, on " } (backend.title()) ". " }
+        }
         @match (&worker.refusal, &worker.trouble) {
             (Some(refusal), _) => {
                 @if worker.state == WorkerState::Ready { "Another worker is refused. " }

@@ -26,6 +26,7 @@ use super::preview::{Ahead, panel};
 /// The fields at first sight, beside those of [`WHEN`] and [`WHAT`].
 const FIRST: &[&str] = &["name", "time_zone", "worker_selector", TARGETS];
 const FOLDS: &[(&str, &[&str])] = &[
+    ("Container", &["container.image", "container.pull", "container.login", "container"]),
     ("Calendar and working days", &["calendar", "when_closed", "business_days"]),
     ("Events to tell", &["notify"]),
     ("Time limit and retries", &["timeout_s", "kill_grace_s", "success_exit_codes", "idle_exit_codes", "retry"]),

@@ -10,15 +10,14 @@ use crate::pages::occurrences;
 use crate::pages::overview::deadlines;
 use crate::time::Clock;
 use crate::widgets::{
-    button, calendar_link, for_viewers, icon, listed, mark, number, plural, prose, query_value, state, warnings, with_local_times,
+    button, calendar_link, for_viewers, icon, listed, mark, number, plural, program, prose, query_value, state, warnings, with_local_times,
 };
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
-use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{Action, Backfill, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Rule, Run, RunState, UnixMs, form};
+use chrono_flow_model::{Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form};
 
 use super::grid::GridPage;
 use super::history::{History, Period};
@@ -245,9 +244,8 @@ fn actions(page: &JobPage) -> Markup {
 pub fn command(job: &Job) -> Markup {
     let (kind, text) = match job.spec.action() {
         Some(Action::Command(command)) => ("Command", command.trim_end().to_owned()),
-        Some(Action::Exec(words)) => ("Program", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")),
+        Some(Action::Exec(_)) | None => program(&job.spec),
         Some(Action::Http(request)) => ("Request", format!("{} {}", value_name(request.method), request.public_url())),
-        None => return html! {},
     };
     let start: String = text.split_inclusive('\n').take(LINES_SHOWN).flat_map(str::chars).take(CHARS_SHOWN).collect();
     html! {
@@ -292,6 +290,7 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
             @for it in &page.deadlines {
                 div { dt { "Deadline" @if it.job_id != page.job.id { " of " bdi { (it.job_name) } } } (deadlines::of_job(it, clock)) }
             }
+            @if let Some(it) = &spec.container { div { dt { "Image" } (container(it)) } }
             div { dt { "Runs on" } (place(spec, page.workers)) }
             (page.ties.facts(spec))
             div {
@@ -322,12 +321,30 @@ pub fn facts(page: &JobPage, clock: &Clock) -> Markup {
     }
 }
 
+fn container(container: &Container) -> Markup {
+    html! {
+        dd { code { (container.image) } }
+        dd.muted {
+            @match container.pull {
+                Pull::Missing => { "Pulled if it is missing" }
+                Pull::Always => { "Pulled before each run" }
+                Pull::Never => { "Never pulled" }
+            }
+            @if let Some(login) = &container.login { ", with the secret " code { (login.secret) } }
+        }
+        @for mount in &container.mounts { dd.muted { "Mounts " code { (mount) } } }
+        @if let Some(network) = &container.network { dd.muted { "Network " code { (network) } } }
+        @if let Some(template) = &container.template { dd.muted { "Pod template " code { (template) } } }
+    }
+}
+
 fn place(spec: &JobSpec, workers: usize) -> Markup {
     html! {
         dd {
             @if spec.worker_selector.is_empty() { "Any worker" @if spec.name.contains('/') { " that serves its folder" } }
             @else { "Workers with" }
             @for (name, value) in &spec.worker_selector { " " code { (name) "=" (value) } }
+            @if spec.container.is_some() { ", where this container is allowed" }
             @if let Some(user) = &spec.user { ", as " code { (user) } }
             @if let Some(directory) = &spec.working_dir { ", in " code { (directory) } }
         }

@@ -11,11 +11,10 @@ use maud::{Markup, html};
 use crate::markdown::description;
 use crate::output::{Sheet, last_lines, lines};
 use crate::time::Clock;
-use crate::widgets::{for_viewers, icon, lock_link, prose, result, word};
+use crate::widgets::{for_viewers, icon, lock_link, program, prose, result, word};
 use chrono_flow_model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
 use chrono_flow_model::runs::ending::{note, size, span};
-use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{JobSpec, OccurrenceResult, Run, RunState, Trigger};
+use chrono_flow_model::{Action, JobSpec, OccurrenceResult, Run, RunState, Trigger};
 
 use super::runs::{attempts, place};
 use super::{backfills, flow, occurrences};
@@ -100,6 +99,8 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                         @if let Some(key) = &run.key { dt { "Key" } dd { code.parameters { bdi { (key) } } } }
                         @if let Some(id) = run.backfill_id { dt { "Backfill" } dd { a href=(backfills::runs_link(id)) { "Its progress and its runs" } } }
                         @if let Some(worker) = &run.worker_id { dt { "Worker" } dd { bdi { (worker) } } }
+                        @if let Some(it) = page.spec.and_then(|spec| spec.container.as_ref()) { dt { "Image" } dd { code { (it.image) } } }
+                        @if let Some(digest) = &run.image_digest { dt { "Digest" } dd { code { (digest) } } }
                         @if let Some(cpu_ms) = run.cpu_ms {
                             dt { "Processor time" } dd { (span(i64::try_from(cpu_ms).unwrap_or(i64::MAX))) }
                             dt { "Peak memory" } dd { (run.memory_peak_bytes.map_or("Too small to measure".to_owned(), size)) }
@@ -174,10 +175,10 @@ fn version(page: &RunPage) -> Markup {
 
 /// The command, the program or the request of the version that ran.
 fn work(spec: &JobSpec) -> Markup {
-    let (kind, text) = match (&spec.http, &spec.exec) {
-        (Some(http), _) => ("Request", request(http)),
-        (None, Some(words)) => ("Program", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")),
-        (None, None) => ("Command", spec.command.as_deref().unwrap_or_default().to_owned()),
+    let (kind, text) = match spec.action() {
+        Some(Action::Http(http)) => ("Request", request(http)),
+        Some(Action::Command(command)) => ("Command", command.to_owned()),
+        Some(Action::Exec(_)) | None => program(spec),
     };
     html! { details.fold open[text.len() <= OPEN_BYTES_MAX] { summary { (kind) } pre { (text) } } }
 }
@@ -203,6 +204,8 @@ fn held(page: &RunPage, clock: &Clock) -> Markup {
             }
         } @else if let Some(wait) = &run.waits_for {
             div.notice.queued role="status" { (icon("queued")) p { b { "This run has not started" } ": it waits for " (prose(&wait.text)) "." } }
+        } @else if let (RunState::Staged, Some(why)) = (run.state, &run.error) {
+            div.notice.queued { (icon("queued")) p.parameters { b { "This run has not started" } ": " (prose(why.trim_end_matches('.'))) "." } }
         } @else if run.state == RunState::Skipped && run.trigger == Trigger::Manual {
             div.notice.skipped role="status" { (icon("skipped")) p { b { "This run was skipped" } ": " (prose(&note(run))) ". It will not start later." } }
         } @else if let Some(last) = later(page).last().filter(|_| page.occurrence().is_none_or(|own| !own.is_repaired)) {

@@ -108,7 +108,8 @@ pub fn fill_job(schema: &Value, job: &Map<String, Value>, now: &Zoned) -> Typed 
     let given = |choice: &Choice| choice.options.iter().find(|option| option.has_input(&all, &typed)).map(|option| option.value);
     let (when, what) = (given(&WHEN), given(&WHAT));
     // An empty form proposes a schedule.
-    typed.set(WHEN.name, when.unwrap_or(if what.is_some() { "manual" } else { "schedule" }));
+    let is_empty = what.is_none() && !job.get("container").is_some_and(Value::is_object);
+    typed.set(WHEN.name, when.unwrap_or(if is_empty { "schedule" } else { "manual" }));
     typed.set(WHAT.name, what.unwrap_or("command"));
     typed
 }
@@ -139,5 +140,6 @@ pub fn left_empty(schema: &Value, typed: &Typed) -> Vec<Mistake> {
         all.iter().any(|field| field.path == path && read(field, typed, None, &mut mistakes).is_none()) && mistakes.is_empty()
     };
     let needed = [&WHEN, &WHAT].into_iter().filter_map(|choice| choice.chosen(typed)?.needs);
-    needed.filter(|(path, _)| is_empty(path)).map(|(path, why)| Mistake::at(path, why)).collect()
+    let is_in_image = |path: &str| ["command", "exec"].contains(&path) && !is_empty("container.image");
+    needed.filter(|(path, _)| is_empty(path) && !is_in_image(path)).map(|(path, why)| Mistake::at(path, why)).collect()
 }

@@ -67,11 +67,15 @@ pub fn read(field: &Field, typed: &Typed, known: Option<&Value>, mistakes: &mut 
             mistakes.push(Mistake::at(path, why));
             return None;
         }
+        Widget::Lines if path == "container.args" && text.contains(' ') && text.trim_end().lines().count() == 1 => {
+            mistakes.push(Mistake::at(path, "put each argument on its own line. For a single one with a space, use the YAML view"));
+            return None;
+        }
         Widget::Lines => text.lines().filter(|line| !line.is_empty()).collect(),
         _ if kind == Some(SECRET) => json!({"secret": trim(text)}),
         _ if kind.is_none() && form::takes_secret(schema) => form::value_of_text(schema, text),
         _ if schema["format"] == "name" => text.split('/').map(trim).collect::<Vec<_>>().join("/").into(),
-        _ if schema["format"] == "absolute-path" => trim(text).into(),
+        _ if schema["format"] == "absolute-path" || lies_in(path, "container") => trim(text).into(),
         Widget::Line | Widget::Text | Widget::Time | Widget::Links(_) | Widget::Yaml => text.into(),
     })
 }

@@ -33,6 +33,13 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("http.sign.secret", "Sign with secret", "no signature", "The name of a secret with a key for Standard Webhooks."),
     ("http.expand", "Fill in parameters", "", "Replaces `${NAME}` in path, query, headers and body."),
     ("http.reuse_connection", "Reuse connections", "", "Faster, but a run fails if the server is just closing one."),
+    ("container.image", "Image", "No container", "Such as `debian:13`. Leave the command empty to run that of the image."),
+    ("container.pull", "Pull the image", "", ""),
+    ("container.args", "Arguments", "", "One on each line, for the entry point of the image, or for “Program”. No shell reads them."),
+    ("container.login.secret", "Login for the registry", "None", "The name of a secret with `USER:PASSWORD`."),
+    ("container.mounts", "Mounts", "", "Docker and Podman. One on each line, such as `/srv/in:/in:ro`. The worker must allow them."),
+    ("container.network", "Network", "The default one", "Docker and Podman: `none`, or one that the worker allows."),
+    ("container.template", "Pod template", "default", "Kubernetes: one of the worker’s `--pod-templates`."),
     ("worker_selector", "Labels that a worker must have", "", "To run on every matching worker, open “Fan-out” below."),
     ("notify.to", "Targets", "Nobody", ""),
     ("notify.on", "Events", "No event", ""),
@@ -70,7 +77,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
         A rule has lines such as `type: date`, with `type`, `required`, \
          `default`, `choices`, `pattern` and `description`."),
     ("user", "Run as the user", "The first allowed one", "The worker must allow it with `--run-as`."),
-    ("working_dir", "Working directory", "The worker chooses", "With `--run-as`, the default is the user’s home."),
+    ("working_dir", "Working directory", "The worker chooses", "With `--run-as`, the default is the user’s home. In a container, that of the image."),
     ("stdin", "Standard input", "", ""),
     ("memory_max_bytes", "Memory", "No limit", "Such as `512 MB`. A run that needs more is killed."),
     ("cpu_max", "Processor cores", "No limit", "Such as `0.5`."),
@@ -89,6 +96,8 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
 /// The path of a field, one of its values, and the words for it.
 #[rustfmt::skip]
 const VALUES: &[(&str, &str, &str)] = &[
+    ("container.pull", "missing", "If it is missing"),
+    ("container.pull", "always", "Before each run"),
     ("when_closed", "skip", "Skip the run"),
     ("when_closed", "next", "Next working day"),
     ("when_closed", "previous", "Previous working day"),
@@ -115,6 +124,13 @@ const VALUES: &[(&str, &str, &str)] = &[
 /// The words of a folded section: the path of a field, the words for its default, and those for a value. `(s)` marks a plural.
 #[rustfmt::skip]
 const SUMMARIES: &[(&str, &str, &str)] = &[
+    ("container.image", "no container", "image {}"),
+    ("container.pull", "", "pulls {}"),
+    ("container.args", "", "{} argument(s)"),
+    ("container.login.secret", "", "with a login"),
+    ("container.mounts", "", "{} mount(s)"),
+    ("container.network", "", "network {}"),
+    ("container.template", "", "template {}"),
     ("calendar", "no calendar", "calendar {}"),
     ("when_closed", "", "moves to the {}"),
     ("business_days", "", "only on working days {}"),
