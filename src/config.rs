@@ -173,7 +173,8 @@ impl Config {
                 validate_engine(&config.engine)?;
                 config.rpc_listen.iter().try_for_each(|place| address("rpc-listen", place, 0))?;
                 config.rpc_advertise.iter().try_for_each(|place| advertised(place, "workers reach this server"))?;
-                config.execution.validate()
+                let has_only_other_workers = config.execution.slots == 0 && config.rpc_listen.is_some();
+                if has_only_other_workers { Ok(()) } else { config.execution.validate() }
             }
             Config::Controller(config) => config.validate(),
             Config::Worker(config) => config.validate(),
