@@ -1,0 +1,2 @@
+# The least that an install needs.
+image: {repository: registry.example/chrono-flow}
