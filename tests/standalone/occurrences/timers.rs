@@ -150,6 +150,22 @@ fn a_repeated_timer_keeps_the_parts_that_are_done() {
 }
 
 #[test]
+fn a_timer_is_repeated_whole_after_a_roll_back() {
+    let site = Site::new(
+        "{name: sum, fan_out: {shards: 2}, overlap: allow}
+         {name: undo, after: [{job: sum, on: failure}]}",
+    );
+    site.set("sum.1", "fail");
+    set_plain(&site, "sum", "ann");
+    ends(&site, "undo", "ann", "done");
+    ends(&site, "sum", "ann", "failed");
+    site.clear("sum.1", "fail");
+    site.client().ok("timer repeat sum");
+    ends(&site, "sum", "ann", "done");
+    assert_eq!(["sum.0", "sum.1", "undo"].map(|part| site.started(part).len()), [2, 2, 1]);
+}
+
+#[test]
 fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     let mut site = Site::new(MAIL);
     site.set("mail", "fail");

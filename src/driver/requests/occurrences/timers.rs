@@ -178,7 +178,7 @@ fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) ->
     ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
 }
 
-/// Steps and parts that are done don't run again, unless a final step may have undone their work.
+/// Steps and parts that are done don't run again, unless a final step or a roll-back may have undone their work.
 fn plan_rest(planner: &Planner<'_>, request: Request) -> Result<RepairPlan, Objection> {
     let Planner { family, root, .. } = *planner;
     let run = family.run(root.run_id).ok_or(Objection::StepsUnknown)?;

@@ -148,9 +148,11 @@ impl Planner<'_> {
         let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
         stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
         let ordinary = || flow.members.iter().zip(&selections).filter(|(step, _)| !step.stage().is_final());
-        let keeps_work =
-            matches!(action, RepairAction::RepeatRest(_)) || ordinary().any(|(step, it)| step.has_succeeded() && !it.is_selected());
+        let keeps_parts = matches!(action, RepairAction::RepeatRest(_));
+        let keeps_work = keeps_parts || ordinary().any(|(step, it)| step.has_succeeded() && !it.is_selected());
         let builds_on_work = keeps_work && ordinary().any(|(_, it)| it.is_selected());
+        // The roll-back of a fan-out may have undone the parts that had succeeded.
+        let may_undo = |step: &Member| step.stage().is_final() || keeps_parts && step.after.iter().any(|edge| edge.on == On::Failure);
         let has_run = |step: &Member| {
             let mut own = self.family.runs.iter().filter(|run| run.job_id == step.job && run.flow.as_ref().is_some_and(|it| it.id == id));
             own.any(|run| run.started_at.is_some())
@@ -160,7 +162,7 @@ impl Planner<'_> {
             flow: id,
             root: root.clone(),
             defaulted,
-            undone_by: names(&|step, _| builds_on_work && step.stage().is_final() && has_run(step)),
+            undone_by: names(&|step, _| builds_on_work && may_undo(step) && has_run(step)),
             selected: names(&|_, selection| selection.is_selected()),
             stale,
             reused: past.iter().flat_map(|past| self.reused(past, &selections)).collect(),
