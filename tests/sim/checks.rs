@@ -78,6 +78,13 @@ impl Sim {
         );
     }
 
+    /// A pull can outlast its session. A Pod may start late all the same, because it needs no further call (PROTOCOL E8).
+    pub fn check_container_start(&self, index: usize, launch: &Launch) {
+        let needs_call = launch.spec.container.is_some() && !self.workers[index].containers.backend.has_pods;
+        let is_given_up = needs_call && self.witness.history.lost.contains(&launch.run);
+        check!(ClosedRunStopped, !is_given_up, "the container of run {} starts after the run was given up", launch.run);
+    }
+
     /// When a session opens, the lease of every other process with the same name must have lapsed on its own clock (PROTOCOL C1).
     pub fn check_rivals(&mut self) {
         for (name, data_dir) in std::mem::take(&mut self.witness.opened) {

@@ -155,14 +155,7 @@ impl Guardian {
                         self.tell(boot_ms, random, Notice::TooLate { token });
                         continue;
                     }
-                    let process = Process::new(launch.clone(), boot_ms, random);
-                    started.push(Started { launch: launch.clone(), epoch, exit: process.seen_exit.clone() });
-                    if self.keep_ms > 0 {
-                        let time_out_ms = launch.spec.timeout_s.map(|timeout_s| boot_ms + i64::from(timeout_s) * 1_000);
-                        self.kept.insert(token, KeptRun { launch: launch.clone(), time_out_ms, notices: Vec::new() });
-                    }
-                    self.processes.insert(token, process);
-                    self.tell(boot_ms, random, Notice::Spawned { token });
+                    started.push(self.spawn(boot_ms, random, token, launch, epoch));
                 }
                 Order::Stop { token, grace_ms, why } => self.stop(boot_ms, random, token, Some(grace_ms), why),
                 Order::SetLease { permit_end_ms, lease_end_ms } => {
@@ -180,6 +173,18 @@ impl Guardian {
         }
         self.end_processes(boot_ms, random);
         started
+    }
+
+    pub fn spawn(&mut self, boot_ms: i64, random: &mut Random, token: Token, launch: Arc<Launch>, epoch: Epoch) -> Started {
+        let process = Process::new(launch.clone(), boot_ms, random);
+        let exit = process.seen_exit.clone();
+        if self.keep_ms > 0 {
+            let time_out_ms = launch.spec.timeout_s.map(|timeout_s| boot_ms + i64::from(timeout_s) * 1_000);
+            self.kept.insert(token, KeptRun { launch: launch.clone(), time_out_ms, notices: Vec::new() });
+        }
+        self.processes.insert(token, process);
+        self.tell(boot_ms, random, Notice::Spawned { token });
+        Started { launch, epoch, exit }
     }
 
     fn end_processes(&mut self, boot_ms: i64, random: &mut Random) {

@@ -33,7 +33,7 @@ struct Term {
 /// A row without its output, which may follow later, and without the fields that the ledger keeps apart.
 pub fn plain(run: &Run) -> Run {
     let run = Run { flow: None, moved_from: None, backfill_id: None, parameters: BTreeMap::new(), key: None, ..run.clone() };
-    Run { output_truncated: false, output_missing: None, decided_at: None, staged_at: None, ..run }
+    Run { output_truncated: false, output_missing: None, decided_at: None, staged_at: None, image_digest: None, ..run }
 }
 
 fn job(id: JobId, revision: u64, created_at: UnixMs, from: UnixMs, definition: &Definition) -> Job {

@@ -36,7 +36,8 @@ pub fn check_stage(stage: &Stage) {
     for (path, secret) in Handed::read(&stage.spec).unwrap().0 {
         let HandedSecret::Value { text, .. } = secret else { continue };
         let job = stage.spec.read().unwrap();
-        let is_own = job.env.contains_key("DB") && path.strip_suffix(NAME).is_some_and(|folder| job.name.starts_with(folder));
+        let is_named = job.env.contains_key("DB") || job.container.as_ref().is_some_and(|container| container.login.is_some());
+        let is_own = is_named && path.strip_suffix(NAME).is_some_and(|folder| job.name.starts_with(folder));
         check!(OnlyOwnSecrets, is_own && text == value_at(&path), "a run of `{}` gets {text:?} as `{path}`", job.name);
         HANDED.set(HANDED.get() + 1);
     }

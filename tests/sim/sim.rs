@@ -361,6 +361,7 @@ impl Sim {
                 let alive = self.alive();
                 self.witness.started(self.now_ms, &started, &alive);
                 self.check_is_on(&started.launch);
+                self.check_container_start(index, &started.launch);
                 self.check_locks(index, &started.launch);
                 let now = self.now();
                 self.observer.iter_mut().for_each(|observer| observer.started(now, &self.workers[index].name.0, &started));
@@ -368,6 +369,10 @@ impl Sim {
             Event::Refused(launch) => {
                 let now = self.now();
                 self.observer.iter_mut().for_each(|observer| observer.refused(now, &self.workers[index].name.0, &launch));
+            }
+            Event::NotAllowed(launch) => {
+                let now = self.now();
+                self.observer.iter_mut().for_each(|observer| observer.fails_at_once(now, &self.workers[index].name.0, &launch));
             }
             Event::NotStarted(run, epoch) => {
                 self.trace("not started", run.0.as_u64_pair().1, epoch);

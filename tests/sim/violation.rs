@@ -172,6 +172,10 @@ pub enum Check {
     LeftoversKilled,
     /// A worker with a session has stopped the kept runs that the ledger had closed (E6).
     ClosedRunStopped,
+    /// A run goes only to a worker that runs containers, or commands, as it needs (E8).
+    RightKindOfWorker,
+    /// A worker ends no run whose container is running, unless it could not see that for `lost_after_s` (E9).
+    EndHasProof,
     /// No run is given up while a guardian still keeps it for a worker that ended within its lease (D3).
     KeptRunAwaited,
     /// A worker deletes output only if the database has the run (E4, E5, F2).

@@ -1,6 +1,8 @@
 //! A simulated worker. It has the agent's run table, its recovery from the journal, and its tasks that call the controllers. Files and
 //! processes are simulated.
 
+mod backend;
+mod containers;
 mod kept;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -26,6 +28,7 @@ use crate::promises::requests;
 use crate::random::Random;
 use crate::worker_tasks::WorkerTasks;
 
+use containers::Containers;
 use kept::Retired;
 
 /// The journal is rewritten when it has grown by this many records.
@@ -40,6 +43,8 @@ pub enum Event {
     Started(Started),
     /// The rule of a parameter has refused its value.
     Refused(Arc<Launch>),
+    /// The worker's rules have refused a container.
+    NotAllowed(Arc<Launch>),
     /// The worker says that this run has not started, and never will.
     NotStarted(RunId, Epoch),
     /// The worker has accepted an order or a grant of this ledger and term.
@@ -61,6 +66,7 @@ pub struct Worker {
     pub agent: Option<Agent>,
     pub guardian: Guardian,
     pub retired: Vec<Retired>,
+    pub containers: Containers,
     /// `--keep-runs-s` of its next start.
     pub keep_ms: u64,
     /// Processes of a dead guardian, by process id and start time.
@@ -115,6 +121,7 @@ impl Worker {
             agent: None,
             guardian: Guardian::default(),
             retired: Vec::new(),
+            containers: Containers::default(),
             keep_ms: 0,
             leftovers: BTreeMap::new(),
             agent_paused_until_ms: 0,
@@ -152,7 +159,8 @@ impl Worker {
         let is_excused = self.was_machine_paused || self.guardian.is_dead;
         let kept = self.retired.iter().flat_map(|retired| retired.guardian.processes.values());
         let held = self.guardian.processes.values().chain(kept).map(move |process| (&*process.launch, is_excused));
-        held.chain(self.leftovers.values().map(|process| (&*process.launch, true)))
+        let contained = self.containers.backend.node.processes.values().map(|process| (&*process.launch, false));
+        held.chain(contained).chain(self.leftovers.values().map(|process| (&*process.launch, true)))
     }
 
     // ---- lives
@@ -166,6 +174,7 @@ impl Worker {
         runs.keep_for(self.keep_ms);
         self.guardian.keep_ms = self.keep_ms;
         self.retired.iter_mut().for_each(|retired| retired.hand_over(&mut past, &mut runs, self.keep_ms, now));
+        self.containers.take_over(&mut past, &mut runs, now);
         let mut remains = Leftovers(&mut self.leftovers);
         recover(past, self.is_of_other_boot, &mut runs, &mut remains, now).expect("nothing fails");
         let is_known = |record: &Record| match record {
@@ -179,7 +188,7 @@ impl Worker {
             self.name
         );
         let caller = Caller {
-            accounts: None,
+            accounts: self.containers.accounts.clone(),
             worker: self.name.clone(),
             data_dir: self.data_dir,
             address: self.index.to_string(),
@@ -230,6 +239,7 @@ impl Worker {
         }
         let earlier = std::mem::take(&mut self.retired).into_iter().filter_map(Retired::lose_worker);
         self.retired = earlier.chain(self.guardian.lose_agent().and_then(Retired::of)).collect();
+        self.containers.lose_worker();
         self.arrivals.clear();
         self.dies_after_records = None;
     }
@@ -255,6 +265,7 @@ impl Worker {
     pub fn wipe(&mut self) {
         self.die();
         self.journal.clear();
+        self.containers.notes.clear();
         self.data_dir = Uuid::from_u64_pair(self.random.next(), self.random.next());
     }
 
@@ -263,6 +274,7 @@ impl Worker {
         self.die();
         self.leftovers.clear();
         self.retired.clear();
+        self.containers.backend.power_off();
         let lost = self.random.below(20) as usize;
         self.journal.truncate(self.journal.len().saturating_sub(lost));
         self.is_of_other_boot = true;
@@ -286,7 +298,8 @@ impl Worker {
             return Vec::new();
         }
         let boot_ms = self.boot_us(now_ms) / 1_000;
-        let started = self.guardian.run(boot_ms, &mut self.random);
+        let mut started = self.guardian.run(boot_ms, &mut self.random);
+        started.extend(self.containers.backend.run(self.now(now_ms), &mut self.random));
         self.retired.retain(|retired| !retired.guardian.kept.is_empty());
         self.retired.iter_mut().for_each(|retired| retired.run(boot_ms, &mut self.random));
         self.leftovers.retain(|_, process| !process.has_ended(boot_ms));
@@ -339,6 +352,7 @@ impl Worker {
             agent.replies.extend(request.apply(now, &mut agent.runs));
         }
         self.retired.iter_mut().for_each(|retired| retired.tell(&mut agent.runs, now));
+        self.containers.turn(now, &mut agent.runs, &mut self.random, &mut self.events);
         agent.runs.tick(now);
         self.act(now_ms);
         let Some(agent) = &mut self.agent else { return false };
@@ -467,11 +481,16 @@ impl Worker {
         let now = self.now(now_ms);
         let boot_ms = self.boot_us(now_ms) / 1_000;
         let Some(agent) = &mut self.agent else { return };
+        let Some(action) = self.containers.perform(now, action, &mut self.random) else { return };
         match action {
-            Action::Journal(_) | Action::SessionOver => {}
+            Action::Journal(_) | Action::SessionOver | Action::Prepare { .. } | Action::Unprepare { .. } => {}
             Action::ReportStarted { run, epoch, at } => agent.tasks.reports.started(run, epoch, at),
             Action::AskForGrant => agent.tasks.context.grant_wish.wish(),
-            Action::ReportStuck { .. } => unreachable!("every process can be killed here"),
+            Action::ReportStuck { launch, epoch, started_at, why } => {
+                assert!(launch.spec.container.is_some(), "every process can be killed here");
+                agent.tasks.reports.stuck(launch.run, epoch, started_at, why);
+            }
+            Action::ReportWait { run, epoch, why } => agent.tasks.reports.hangs(run, epoch, why),
             Action::ReportHang { .. } | Action::GiveUp { .. } => unreachable!("no start hangs here"),
             Action::Spawn { token, launch, .. } if let Err(refusal) = launch.spec.declared().check(&Values::new()) => {
                 agent.runs.spawn_failed(now, token, SpawnFailure::Failed(refusal.to_string()));

@@ -16,7 +16,7 @@ fn a_job_leaves_its_container_only_if_its_editor_says_so() {
     assert_eq!(each(&admin.get("/secrets"), "jobs"), json!([["x"]]));
 
     let run = server.api().run_now(&saved, None);
-    let why = format!("/jobs/1/why?at={}", text(&run["scheduled_at"]));
+    let why = format!("/jobs/1/explain?at={}", text(&run["scheduled_at"]));
     eventually("it names its wait", || text(&admin.get(&why)["answer"]).contains("a worker with --containers").then_some(()));
 
     for path in ["PUT /jobs/1", "PUT /jobs/by-name/x"] {

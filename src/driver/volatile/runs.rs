@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, OutputPart, Run, RunId, RunState, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
@@ -79,7 +78,7 @@ impl Runs {
         if state.started.contains_key(&run) {
             return true;
         }
-        let is_waiting = state.hanging.contains_key(&run) && !mutation::is(Mutation::TakesBackPull);
+        let is_waiting = state.hanging.contains_key(&run);
         drop(state);
         is_waiting && ledger.has_container(run)
     }

@@ -92,8 +92,6 @@ pub enum Mutation {
     KeepsClosedRun,
     /// PROTOCOL E8: a job goes to any worker, with or without `--containers`.
     ContainersAnywhere,
-    /// PROTOCOL E8: the leader takes back a run whose image is being pulled.
-    TakesBackPull,
     /// PROTOCOL E8: after a restart, a container with the note `starting` counts as not started.
     IgnoresStartingNote,
     /// PROTOCOL E9: after a restart, a run ends although its container is running.

@@ -98,7 +98,8 @@ impl Sim {
             let with_timers = self.free_timers(self.now_ms - began_ms);
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
             check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?}", ledger.timers().all().next());
-            let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
+            let has_containers = self.workers.iter().any(|it| it.agent.is_some() && !it.containers.backend.containers.is_empty());
+            let is_back = !has_containers && self.workers.iter().all(|worker| worker.commands().next().is_none());
             let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir() && ledger.health().doubted().next().is_none();
             let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && with_timers.is_empty() && is_recorded && is_back;
             quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
@@ -198,6 +199,10 @@ impl Sim {
         for (command, run) in story.commands.iter_mut().zip(runs.iter().map(|launch| &launch.run)) {
             let has_own_end = history.rows.get(run).is_some_and(|(_, row)| matches!(row.state, RunState::Succeeded | RunState::Failed));
             command.was_given_up = !has_own_end || history.lost.contains(run);
+        }
+        for launch in runs.iter().filter(|it| it.spec.container.is_some() && !history.lost.contains(&it.run)) {
+            let row = store.kept.rows.get(&launch.run).filter(|(_, row)| row.exit_code.is_some() && self.witness.earlier.is_empty());
+            check!(HistoryRecorded, row.is_none_or(|(_, row)| row.image_digest.is_some()), "{row:?} lacks its digest");
         }
         for (_, row) in store.undone.iter().filter_map(|run| history.rows.get(run)) {
             story.gaps.push(row.skipped_from.unwrap_or(row.scheduled_at).0..=row.scheduled_at.0);

@@ -4,9 +4,10 @@
 //! - `applications` sets timers and calls hooks, and `races` does so by a plan. `requests` answers HTTP jobs, and checks their retries.
 //! - `observer` notes what users can know. `ending` lets all work end, and looks at the results. `verdict` reports findings.
 //! - `parameters` has rules, values, and its own check of them.
-//! - `policies` limits the folder, and checks each assignment.
+//! - `policies` limits the folder, and checks each assignment. `containers` gives workers a back end, and jobs an image.
 
 mod applications;
+mod containers;
 mod coverage;
 mod ending;
 mod jobs;
@@ -85,6 +86,7 @@ fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
         sim.troubles_at_ms = START_MS + 5_000;
         sim.witness.calendars = None;
         sim.observer.insert(Observer::default()).has_stays = seed >= STAYS_FROM;
+        sim.workers.iter_mut().filter(|_| seed >= containers::FROM_SEED).for_each(containers::equip);
         sim.run_until(sim.now_ms + STORM_MS).await;
         sim.end_story().await
     })
@@ -96,8 +98,8 @@ fn the_four_promises_hold_where_all_features_meet() {
     let mut coverage = Coverage::default();
     let mut failed = Vec::new();
     let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
-    let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).chain(RARE_MEETINGS).filter(|_| is_whole);
-    for seed in seeds(SEEDS).chain(later) {
+    let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).chain((containers::FROM_SEED..).take(10));
+    for seed in seeds(SEEDS).chain(later.chain(RARE_MEETINGS).filter(|_| is_whole)) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),

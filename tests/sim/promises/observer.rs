@@ -63,16 +63,20 @@ impl Observer {
         self.note_try(now, worker, launch);
     }
 
-    /// For users, this is a try that has failed at once.
     pub fn refused(&mut self, now: UnixMs, worker: &str, launch: &Arc<Launch>) {
         if !self.verdicts(launch).is_none_or(|all| all.contains(&false)) {
             Check::ValuesObeyRules.fail(format_args!("run {} was refused with {:?}", launch.run, launch.spec.parameters));
         }
+        self.fails_at_once(now, worker, launch);
+        self.story.commands.last_mut().unwrap().is_refused = true;
+    }
+
+    /// For users, a refusal is a try that has failed at once.
+    pub fn fails_at_once(&mut self, now: UnixMs, worker: &str, launch: &Arc<Launch>) {
         self.note_try(now, worker, launch);
         let command = self.story.commands.last_mut().unwrap();
         command.ended = now.0;
         command.end = End::Failed;
-        command.is_refused = true;
     }
 
     /// Whether the revision of a run allows its values. None if it has not been seen.

@@ -12,6 +12,7 @@ use crate::random::Random;
 use crate::sim::Sim;
 use crate::users::{FOLDER, QUICK};
 
+use super::containers;
 use super::jobs::{self, CALENDAR, CHECK, LOCK, TARGETS};
 use super::parameters;
 use super::policies;
@@ -121,6 +122,9 @@ impl User<'_> {
         if super::has_timers(self.sim.seed) {
             specs.iter_mut().for_each(|spec| requests::add_fields(&mut self.random, spec));
         }
+        if self.sim.seed >= containers::FROM_SEED {
+            specs.iter_mut().for_each(|spec| containers::add_field(&mut self.random, spec));
+        }
         let root = specs.remove(0);
         let rule = self.folder(None);
         self.send(if specs.is_empty() { "POST /jobs" } else { "POST /jobs/batch" }, async move |engine| {
@@ -141,6 +145,9 @@ impl User<'_> {
         let mut new = jobs::job(&mut self.random, self.now, &old.name, &parents, &[]);
         if super::is_steered(self.sim.seed) {
             parameters::add_rules(&mut self.random, &mut new);
+        }
+        if self.sim.seed >= containers::FROM_SEED {
+            containers::add_field(&mut self.random, &mut new);
         }
         let (route, change) = match self.random.below(20) {
             choice if choice < 6 || !old.is_enabled => ("PATCH /jobs/{id}", replace(JobSpec { is_enabled: !old.is_enabled, ..old })),

@@ -63,7 +63,6 @@ impl Ledger {
     pub fn runs_kind_of(&self, job: &JobSpec, session: &Session) -> bool {
         let accounts = self.accounts_of(session);
         match job.container {
-            _ if mutation::is(Mutation::ContainersAnywhere) => true,
             Some(_) => accounts.is_some_and(|accounts| accounts.containers.is_some()),
             None => accounts.is_none_or(Accounts::run_commands),
         }
@@ -94,7 +93,7 @@ impl Ledger {
         let accepts = move |session: &Session| self.accounts_of(session).is_none_or(serves);
         let is_allowed = |session: &Session| self.allows_worker(&job.name, &session.worker) && self.runs_kind_of(job, session);
         let has_home = LazyCell::new(move || self.sessions.values().any(|it| is_allowed(it) && accepts(it) && self.matches(job, it)));
-        move |session| is_allowed(session) && (accepts(session) || !*has_home)
+        move |session| is_allowed(session) && (accepts(session) || !*has_home) || mutation::is(Mutation::ContainersAnywhere)
     }
 
     /// Whether a worker has the labels of a job, and is invited for its folder.
