@@ -14,6 +14,7 @@ use crate::widgets::{
 };
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_model::Warning;
+use chrono_flow_model::containers::Image;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
@@ -326,6 +327,7 @@ fn container(container: &Container) -> Markup {
         dd { code { (container.image) } }
         dd.muted {
             @match container.pull {
+                _ if Image::parse(&container.image).is_ok_and(|image| image.is_local()) => { "Never pulled" }
                 Pull::Missing => { "Pulled if it is missing" }
                 Pull::Always => { "Pulled before each run" }
                 Pull::Never => { "Never pulled" }
@@ -344,7 +346,7 @@ fn place(spec: &JobSpec, workers: usize) -> Markup {
             @if spec.worker_selector.is_empty() { "Any worker" @if spec.name.contains('/') { " that serves its folder" } }
             @else { "Workers with" }
             @for (name, value) in &spec.worker_selector { " " code { (name) "=" (value) } }
-            @if spec.container.is_some() { ", where this container is allowed" }
+            @if spec.container.is_some() { ", if the container is allowed there" }
             @if let Some(user) = &spec.user { ", as " code { (user) } }
             @if let Some(directory) = &spec.working_dir { ", in " code { (directory) } }
         }

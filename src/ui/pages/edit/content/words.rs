@@ -36,7 +36,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("container.image", "Image", "No container", "Such as `debian:13`. Leave the command empty to run that of the image."),
     ("container.pull", "Pull the image", "", ""),
     ("container.args", "Arguments", "", "One on each line, for the entry point of the image, or for “Program”. No shell reads them."),
-    ("container.login.secret", "Login for the registry", "None", "The name of a secret with `USER:PASSWORD`."),
+    ("container.login.secret", "Login", "None", "The name of a secret with `USER:PASSWORD` for the registry."),
     ("container.mounts", "Mounts", "", "Docker and Podman. One on each line, such as `/srv/in:/in:ro`. The worker must allow them."),
     ("container.network", "Network", "The default one", "Docker and Podman: `none`, or one that the worker allows."),
     ("container.template", "Pod template", "default", "Kubernetes: one of the worker’s `--pod-templates`."),
