@@ -94,7 +94,9 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
         json!({"name": "a/docker", "on_worker_lost": "wait", "container": {
             "image": "a:1", "pull": "always", "args": ["a"], "login": {"secret": "a"}, "mounts": ["/a:/a"], "network": "a",
         }}),
-        json!({"name": "a/pod", "on_worker_lost": "wait", "user": null, "processes_max": null, "container": {"image": "a:1", "template": "a"}}),
+        json!({"name": "a/pod", "on_worker_lost": "wait", "user": null, "processes_max": null, "container": {
+            "image": "a:1", "template": "a",
+        }}),
     ] {
         let mut job = common();
         job.as_object_mut().unwrap().extend(action.as_object().unwrap().clone());
