@@ -6,7 +6,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use chrono_flow_model::Warning;
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{JobSpec, Cause, Fates, Run, RunState, Trouble, Values, Verdict};
+use chrono_flow_model::{Cause, Fates, JobSpec, Run, RunState, Trouble, Values, Verdict};
 
 use super::time::Clock;
 

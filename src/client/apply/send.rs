@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 use crate::api::{Api, Ask};
 use crate::failure::{Failure, Problem};
-use crate::{job_fields, many};
 use crate::screen::{note, warn};
+use crate::{job_fields, many};
 use chrono_flow_api::documents::calendars::effects;
 use chrono_flow_api::documents::fields::size;
 use chrono_flow_api::documents::kinds::CALENDAR;
@@ -21,9 +21,9 @@ use chrono_flow_api::views::jobs::{Deleted, FolderChanged};
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary};
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_api::views::warnings::Warnings;
-use chrono_flow_model::{Code, Warning};
 use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
+use chrono_flow_model::{Code, Warning};
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;

@@ -24,7 +24,9 @@ impl Importer {
             Importer::Crontab(has_users) => each(sources, import, |source, all| crontab::read(source, has_users, zone, all)),
             Importer::Systemd => return systemd::read(&sources, disk, zone, import),
             Importer::Kubernetes => each(sources, import, |source, all| kubernetes::read(&source.path, &source.text, zone, all)),
-            Importer::KubernetesPods => each(sources, import, |source, all| kubernetes::read_as_pods(&source.path, &source.text, zone, all)),
+            Importer::KubernetesPods => {
+                each(sources, import, |source, all| kubernetes::read_as_pods(&source.path, &source.text, zone, all))
+            }
             Importer::Dkron => each(sources, import, |source, all| dkron::read(&source.path, &source.text, zone, all)),
             Importer::Cronicle => each(sources, import, |source, all| cronicle::read(&source.path, &source.text, zone, all)),
         };

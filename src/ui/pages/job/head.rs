@@ -18,7 +18,9 @@ use chrono_flow_model::containers::Image;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
-use chrono_flow_model::{Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form};
+use chrono_flow_model::{
+    Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form,
+};
 
 use super::grid::GridPage;
 use super::history::{History, Period};
