@@ -132,8 +132,8 @@ caught! {
     e6_keeps_closed_run KeepsClosedRun by ClosedRunStopped within (4 to 15) with KeepsRuns;
     e8_containers_anywhere ContainersAnywhere by RightKindOfWorker within (500_000 to 500_003) in promises;
     e8_ignores_starting_note IgnoresStartingNote by ProofIsTrue within (500_000 to 500_020) with KillsWorker in promises;
-    e9_container_not_taken_over ContainerNotTakenOver by EndHasProof within (500_000 to 500_020) with KillsWorker in promises;
-    e9_ends_without_proof EndsWithoutProof by EndHasProof within (500_000 to 500_010) in promises;
+    e9_container_not_taken_over ContainerNotTakenOver by EndHasProof within (500_013 to 500_040) with KillsWorker in promises;
+    e9_ends_without_proof EndsWithoutProof by EndHasProof within (500_001 to 500_010) in promises;
     f1_unguarded_row UnguardedRow by HistoryRecorded within 6 with RecorderStalls;
     f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
     f2_recorded_beyond RecordedBeyond by ResultKept | HistoryRecorded within 6;
