@@ -20,8 +20,13 @@ const RUN_LABEL: &str = "chrono-flow/run";
 /// The first line of a log whose beginning can get lost.
 pub const FIRST_LINE: &str = "chrono-flow: the run begins";
 /// As process 1, a shell ignores SIGTERM. This script passes it on, and waits for all processes, because they die with process 1.
-const PASS_ON_SIGTERM: &str =
-    r#"trap 'trap "" TERM; kill 0; wait; while kill -0 -1 2>/dev/null; do sleep 1; done; exit 143' TERM; "$@" & wait $!"#;
+/// Then it never returns 0, because the worker can't see that somebody else has stopped the container.
+const PASS_ON_SIGTERM: &str = r#"stop() {
+  trap "" TERM; kill 0; wait $!; code=$?
+  while kill -0 -1; do sleep 1; done
+  exit $((code ? code : 143))
+}
+trap "stop 2>/dev/null" TERM; "$@" & wait $!"#;
 
 /// The address of a container.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

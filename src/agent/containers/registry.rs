@@ -57,8 +57,9 @@ pub fn explain(image: &str, has_login: bool, error: &str) -> PullFailure {
     let words = Vec::from_iter(error.split_whitespace().filter(|word| !word.contains('/'))).join(" ").to_lowercase();
     let says = |signs: &[&str]| signs.iter().any(|sign| words.contains(sign));
     let is_denied = says(&["unauthorized", "access denied", "denied:", "is denied", "forbidden", "credentials", "authoriz", "authentica"]);
-    let is_passing = says(&["timeout", "deadline", "connection re", "too many", "toomanyrequests", "unavailable", "bad gateway"]);
-    let what = if is_passing {
+    let is_unreachable = says(&["timeout", "deadline", "connection re", "dial tcp", "eof"]);
+    let is_overloaded = says(&["too many", "toomanyrequests", "unavailable", "bad gateway", "internal server error"]);
+    let what = if is_unreachable || is_overloaded {
         return PullFailure::Passing(format!("can't pull the image `{image}`: {error}"));
     } else if says(&["no match for platform", "no matching manifest", "no image found in"]) {
         format!("the image `{image}` is not made for the platform of this machine")

@@ -59,6 +59,8 @@ pub enum State {
     Running {
         since: UnixMs,
     },
+    /// Somebody else is ending it, with its grace.
+    Terminating(String),
     /// It may be running.
     Unknown(String),
     Exited(Box<Exited>),
@@ -133,8 +135,8 @@ pub trait Service: Send + Sync {
     async fn stop_sidecars(&self, _: &Place) -> Result<(), Fault> {
         Ok(())
     }
-    /// Removes all that is left of a run.
-    async fn remove(&self, place: &Place) -> Result<(), Fault>;
+    /// Removes all that is left of a run. Returns false while it is still being stopped.
+    async fn remove(&self, place: &Place) -> Result<bool, Fault>;
     /// All that has the label of this owner.
     async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault>;
 }

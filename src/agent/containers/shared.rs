@@ -115,7 +115,8 @@ impl Shared {
                 Some(Trouble::Service(why) | Trouble::Exposed(why)) => log::error!("can't run containers: {why}"),
                 None => log::warn!("{} works again", self.config.rules.backend.title()),
             }
-            tokio::time::sleep(if trouble.is_some() { AGAIN } else { SWEEP_EVERY }).await;
+            let is_urgent = trouble.is_some() || !*self.has_swept.borrow();
+            tokio::time::sleep(if is_urgent { AGAIN } else { SWEEP_EVERY }).await;
         }
     }
 
@@ -127,14 +128,18 @@ impl Shared {
             return Ok(());
         }
         places.retain(|place| !self.known.borrow().contains_key(&place.name));
+        let mut are_gone = true;
         for place in places {
             match self.service.remove(&place).await {
-                Ok(()) => log::info!("removed the container {}, which belongs to no run of this worker", place.name),
+                Ok(is_gone) => {
+                    log::info!("removing the container {}, which belongs to no run of this worker", place.name);
+                    are_gone &= is_gone;
+                }
                 Err(Fault::Refused(why)) => log::warn!("can't remove the container {}: {why}", place.name),
                 Err(fault) => return Err(fault),
             }
         }
-        self.has_swept.send_replace(true);
+        self.has_swept.send_modify(|has_swept| *has_swept |= are_gone);
         Ok(())
     }
 }

@@ -219,7 +219,9 @@ async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(Plan, Note, Vec<
     let login = login.map_err(|why| format!("the secret in `container.login` {why}"))?;
     // The key has the place of the login, not its value. A template can bring a login too, and each folder may have another one.
     let folder = (rules.backend == Backend::Kubernetes).then(|| chrono_flow_model::jobs::folder::split(&job.name).0);
-    let pull = serde_json::json!([image.to_string(), login_sources, folder, container.template]);
+    // A start without the registry proves nothing for other jobs.
+    let is_vouched_for = rules.vouch_for(&job.name, &image, container.pull);
+    let pull = serde_json::json!([image.to_string(), login_sources, folder, container.template, is_vouched_for]);
     let pull_key = Uuid::new_v5(&cluster.0, pull.to_string().as_bytes());
     sources.retain(|source| !login_sources.contains(source));
     sources.extend(login_sources);
@@ -228,7 +230,7 @@ async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(Plan, Note, Vec<
         place: Place { namespace: String::new(), name: plan::name_of(*cluster, launch, *epoch) },
         owner: shared.owner(*cluster),
         launch: launch.clone(),
-        may_use_cache: rules.vouch_for(&job.name, &image, container.pull) || shared.notes.has_pull(pull_key),
+        may_use_cache: is_vouched_for || shared.notes.has_pull(pull_key),
         container,
         image,
         login,
@@ -247,7 +249,7 @@ async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(Plan, Note, Vec<
         secret_names: plan.env.iter().filter(|variable| variable.is_secret).map(|variable| variable.name.clone()).collect(),
         has_first_line: rules.backend == Backend::Kubernetes && plan.runs_in_sh(),
         pull_key,
-        events: Events { due_at: clock::wall_now(), started_at: None, halt: None },
+        events: Events::due_at(clock::wall_now()),
     };
     Ok((plan, note, sources))
 }

@@ -136,7 +136,7 @@ impl Task {
     pub async fn remove(self, note: Note) {
         loop {
             match self.shared.service.remove(&note.place).await {
-                Err(Fault::Busy(_) | Fault::Unanswered(_)) => sleep(AGAIN).await,
+                Ok(false) | Err(Fault::Busy(_) | Fault::Unanswered(_)) => sleep(AGAIN).await,
                 // After a refusal, the sweep tries again, and logs why.
                 _ => return self.shared.notes.remove(&note.place),
             }

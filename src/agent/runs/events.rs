@@ -145,7 +145,7 @@ pub enum Ending {
     GivenUp,
     /// The run was kept, and somebody has killed its guardian.
     GuardianLost,
-    /// Somebody else has ended its container, or there is no proof of the end (PROTOCOL E9).
+    /// The result of its container is gone, or there is no proof of the end (PROTOCOL E9).
     ContainerLost,
 }
 

@@ -105,7 +105,7 @@ pub struct Runs {
     drain: Drain,
     /// Commands outlive this worker by this time.
     keep_ms: u64,
-    /// Kept runs that the ledger may have closed. The next session settles that.
+    /// Kept runs and unstarted containers that the ledger may have closed. The next session settles that.
     unconfirmed: BTreeSet<RunId>,
     /// The reason why stages are declined.
     trouble: Option<Arc<str>>,

@@ -35,6 +35,10 @@ impl Runs {
                 self.bury(now, run, epoch);
             }
         }
+        // The permit of the next session must not start a container whose run the ledger has closed (PROTOCOL E8).
+        let is_unstarted =
+            |held: &Held| matches!(&held.phase, Phase::Live(live) if live.waited.launch.has_container() && live.process.is_none());
+        self.unconfirmed.extend(self.tokens.values().filter(|run| self.held.get(run).is_some_and(is_unstarted)));
         let is_bound = |run: &RunId| matches!(self.held.get(run), Some(Held { phase: Phase::Live(live), .. }) if live.ends_with_lease());
         // A kept run lives on the lease of the last process until a session opens.
         for run in self.tokens.values().copied().filter(|run| is_bound(run) && !self.unconfirmed.contains(run)).collect::<Vec<_>>() {

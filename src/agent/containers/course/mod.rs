@@ -25,7 +25,15 @@ pub struct Events {
     /// The run has got its turn.
     pub due_at: UnixMs,
     pub started_at: Option<UnixMs>,
+    /// The same by the clock of the back end.
+    first_start: Option<UnixMs>,
     pub halt: Option<Halt>,
+}
+
+impl Events {
+    pub fn due_at(due_at: UnixMs) -> Events {
+        Events { due_at, started_at: None, first_start: None, halt: None }
+    }
 }
 
 /// The decision to end a container.
@@ -39,6 +47,7 @@ pub struct Halt {
 enum Cause {
     Ending(Ending),
     NoStart(String),
+    Restarted,
 }
 
 #[derive(Clone, Copy)]
@@ -95,6 +104,9 @@ impl Course {
         };
         // The clock of a node may be wrong, and Kubernetes drops the fractions of seconds.
         self.events.started_at = self.events.started_at.or(started_at.map(|at| at.max(self.events.due_at).min(now)));
+        if started_at.is_some_and(|at| at > *self.events.first_start.get_or_insert(at)) {
+            self.events.halt.get_or_insert(Halt { cause: Cause::Restarted, kill_at: now });
+        }
         if std::mem::discriminant(&state) != std::mem::discriminant(&self.state) {
             self.since = now;
         }
@@ -159,6 +171,7 @@ impl Course {
     fn doubt(&self) -> Option<(UnixMs, String)> {
         let why = match &self.state {
             State::Unknown(why) => return Some((self.since, why.clone())),
+            State::Terminating(why) => return Some((self.since + ms(self.limits.kill_grace_s) + EFFECT_MS, why.clone())),
             State::Created => return Some((self.since + EFFECT_MS, "its container can't be removed".into())),
             _ => "its container was told to stop, but its end is not confirmed".into(),
         };
@@ -209,9 +222,11 @@ impl Course {
         let end = match (cause, exited.interruption.clone()) {
             (Some(Cause::Ending(why)), _) => ContainerEnd::stopped(at, why),
             (Some(Cause::NoStart(why)), _) => ContainerEnd::failed(at, format!("{why}. Then it started, and was stopped")),
-            (None, Some(Interruption::Memory(why))) => ContainerEnd::failed(at, why),
+            (Some(Cause::Restarted), _) => {
+                ContainerEnd::failed(now, "somebody has restarted its container, so the command began twice".into())
+            }
+            (None, Some(Interruption::Memory(why) | Interruption::Outside(why))) => ContainerEnd::failed(at, why),
             (None, Some(Interruption::Deadline)) => ContainerEnd::stopped(at, Ending::TimedOut),
-            (None, Some(Interruption::Outside(why))) => ContainerEnd::lost(at, why),
             (None, None) => ContainerEnd::at(at),
         };
         let values = exited.values.clone().and_then(|bytes| match secrets {

@@ -8,7 +8,7 @@ fn at(seconds: i64) -> UnixMs {
 
 fn course(first: State) -> Course {
     let limits = Limits { start_s: 20, timeout_s: Some(60), kill_grace_s: 10, lost_after_s: 100 };
-    Course::new(at(0), Events { due_at: at(0), started_at: None, halt: None }, limits, first)
+    Course::new(at(0), Events::due_at(at(0)), limits, first)
 }
 
 fn exit_with_0(course: &mut Course, seconds: i64, interruption: Option<Interruption>) -> ContainerEnd {
@@ -68,4 +68,18 @@ fn a_slow_start_fails_only_when_it_is_withdrawn() {
     assert!(!course.is_over(at(21)));
     course.done(Call::Withdraw);
     assert_eq!(course.end(at(21), None).error, Some(too_slow(20, "no node")));
+}
+
+#[test]
+fn the_wait_for_a_deleted_pod_begins_after_its_grace() {
+    let course = course(State::Terminating("deleted".into()));
+    assert_eq!([119, 120].map(|now| course.is_over(at(now))), [false, true]);
+}
+
+#[test]
+fn a_container_that_somebody_restarts_is_killed_and_fails() {
+    let mut course = course(RUNNING);
+    course.see(at(8), State::Running { since: at(7) });
+    assert_eq!(course.decide(at(8), None), Some(Call::Kill));
+    assert!(exit_with_0(&mut course, 9, None).error.is_some_and(|error| error.contains("restarted")));
 }

@@ -41,7 +41,8 @@ pub fn of(plan: &Plan, rules: &ContainerRules, abilities: &Abilities) -> Result<
         labels: Some(labels.map(|(name, value)| (name.to_owned(), value)).collect()),
         // The check of an image is for its server, and tools restart a container that fails it.
         healthcheck: Some(HealthConfig { test: Some(vec!["NONE".into()]), ..Default::default() }),
-        stop_signal: Some("SIGTERM".into()),
+        // Only others stop by this signal, and leave no trace. A program that answers SIGTERM with the exit code 0 would seem done.
+        stop_signal: Some(if plan.runs_in_sh() { "SIGTERM" } else { "SIGKILL" }.into()),
         stop_timeout: Some(job.kill_grace_s.into()),
         host_config: Some(host_config(plan, rules)?),
         ..Default::default()

@@ -15,14 +15,15 @@ use std::path::Path;
 use async_trait::async_trait;
 use bollard::container::LogOutput;
 use bollard::query_parameters::{
-    CreateContainerOptions, KillContainerOptions, ListContainersOptions, LogsOptions, RemoveContainerOptions, UploadToContainerOptions,
+    ContainerArchiveInfoOptions, CreateContainerOptions, KillContainerOptions, ListContainersOptions, LogsOptions, RemoveContainerOptions,
+    UploadToContainerOptions,
 };
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use rustix::process::geteuid;
 
 use crate::users::{User, Users};
-use chrono_flow_model::containers::{ContainerRules, Mount};
+use chrono_flow_model::containers::{ContainerRules, Mount, OWN_DIR};
 use chrono_flow_model::{Stream, failpoint};
 
 use super::host;
@@ -46,7 +47,15 @@ impl Docker {
         let is_mounted = |dir: &Path| self.rules.mounts.iter().any(|(_, mount)| !mount.is_read_only && dir.starts_with(&mount.path));
         // Without `--run-as`, there are no commands, and jobs reach this machine only through their mounts.
         let writers_of = |dir: &Path| if run_as.is_empty() && is_mounted(dir) { std::slice::from_ref(user) } else { &run_as[..] };
-        plan.container.mounts.iter().try_for_each(|text| host::check_mount(&Mount::parse(text)?.source, writers_of))
+        for text in &plan.container.mounts {
+            let Mount { source, target, .. } = Mount::parse(text)?;
+            host::check_mount(&source, writers_of)?;
+            let inner = plan.launch.spec.working_dir.as_deref().and_then(|dir| Path::new(dir).strip_prefix(target).ok());
+            if inner.is_some_and(|inner| !inner.as_os_str().is_empty()) {
+                return Err("its `working_dir` lies inside a mount, where the daemon would create it as root. Use `cd` instead".into());
+            }
+        }
+        Ok(())
     }
 
     async fn delete(&self, place: &Place, force: bool) -> Result<(), Fault> {
@@ -86,6 +95,15 @@ impl Service for Docker {
             if state::look(&self.socket, name).await? != State::Created {
                 return Err(fault);
             }
+            self.delete(&plan.place, false).await?;
+            return Err(Fault::Busy("creating its container anew".into()));
+        }
+        // The daemon unpacks as root, and a link in the image can lead a mount to this place.
+        let options = ContainerArchiveInfoOptions { path: OWN_DIR.into() };
+        if !plan.container.mounts.is_empty()
+            && found(self.socket.make(daemon.api.get_container_archive_info(name, Some(options))).await)?.is_some()
+        {
+            return Err(Fault::Refused(format!("its image or one of its mounts takes the place of `{OWN_DIR}`, which the run needs")));
         }
         let archive = files::of(plan).map_err(|error| Fault::Refused(format!("can't pack the files of the run: {error}")))?;
         let options = UploadToContainerOptions { path: "/".into(), ..Default::default() };
@@ -136,8 +154,8 @@ impl Service for Docker {
         self.delete(place, false).await.map(|()| true)
     }
 
-    async fn remove(&self, place: &Place) -> Result<(), Fault> {
-        self.delete(place, true).await
+    async fn remove(&self, place: &Place) -> Result<bool, Fault> {
+        self.delete(place, true).await.map(|()| true)
     }
 
     async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {

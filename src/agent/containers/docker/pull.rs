@@ -11,14 +11,18 @@ use crate::containers::plan::Plan;
 use crate::containers::registry::{self, PullFailure};
 use crate::containers::service::{Fault, Progress, found};
 use chrono_flow_model::Pull;
+use chrono_flow_model::containers::Image;
 
 use super::socket::Socket;
 
 pub async fn provide(socket: &Socket, plan: &Plan, progress: &Progress) -> Result<(), Fault> {
     let image = plan.image.to_string();
     let cached = found(socket.ask(socket.connect().await?.api.inspect_image(&image, None::<InspectImageOptions>)).await)?;
+    // Podman finds an image by its digest alone, whatever name stands before it.
+    let is_named = |names: &Vec<String>| !image.contains('@') || names.iter().any(|name| Image::parse(name).as_ref() == Ok(&plan.image));
+    let digests = cached.map(|cached| cached.repo_digests.unwrap_or_default()).filter(is_named);
     // An image without a digest has never been in a registry.
-    let is_usable = cached.map(|cached| plan.may_use_cache || cached.repo_digests.unwrap_or_default().is_empty());
+    let is_usable = digests.map(|digests| plan.may_use_cache || digests.is_empty());
     let wish = if plan.image.is_local() { Pull::Never } else { plan.container.pull };
     match (wish, is_usable) {
         (Pull::Missing | Pull::Never, Some(true)) => Ok(()),

@@ -49,7 +49,7 @@ impl Socket {
         let api = bollard::Docker::connect_with_unix(&self.path, TIMEOUT_S, bollard::API_DEFAULT_VERSION);
         let api = self.ask(api.map_err(|error| self.fault(error))?.negotiate_version()).await?;
         let info = self.ask(api.info()).await?;
-        let is_rootless = info.security_options.iter().flatten().any(|option| option == "name=rootless");
+        let is_rootless = info.security_options.iter().flatten().any(|option| option == "name=rootless") || self.is_of_user().await?;
         let is_v2 = info.cgroup_version == Some(SystemInfoCgroupVersionEnum::_2);
         // Podman's answers describe only cgroup v1, as root sees it. With v2, it fails a start whose limit it can't enforce.
         let has = |claim: Option<bool>| if self.backend == Backend::Podman { is_v2 || !is_rootless } else { claim != Some(false) };
@@ -60,6 +60,12 @@ impl Socket {
             limits_processes: has(info.pids_limit),
         };
         Ok(self.daemon.locked().insert(Daemon { api, abilities }).clone())
+    }
+
+    /// Podman 4 says that it is rootless only in a field that Docker's API lacks.
+    async fn is_of_user(&self) -> Result<bool, Fault> {
+        let listener = async { Ok(tokio::net::UnixStream::connect(&*self.path).await?.peer_cred()?.uid()) };
+        Ok(self.backend == Backend::Podman && self.ask(listener).await? != 0)
     }
 
     pub async fn ask<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Fault> {

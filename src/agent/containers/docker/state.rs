@@ -61,7 +61,7 @@ pub async fn look(socket: &Socket, name: &str) -> Result<State, Fault> {
         Some(Interruption::Memory(format!("it was killed, probably because {}. Podman does not say why", Limit::Memory.error())))
     } else if finished_at.is_none() || code < 0 || state.status == Some(Status::CREATED) {
         // After a reboot, Podman shows the exit code 0.
-        Some(Interruption::Outside(format!("{} has lost the result of its container, perhaps in a reboot", socket.backend.title())))
+        return Ok(State::Removed(format!("{} has lost the result of its container, perhaps in a reboot", socket.backend.title())));
     } else {
         None
     };

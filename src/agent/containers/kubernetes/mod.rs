@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 use crate::config::PodConfig;
 use crate::users::Users;
 use chrono_flow_model::failpoint;
+use chrono_flow_platform::os::clock::wall_now;
 use chrono_flow_platform::os::files;
 use chrono_flow_platform::os::lock::Locked;
 
@@ -33,7 +34,7 @@ use status::items;
 pub(super) struct Kubernetes {
     api: Api,
     namespace: String,
-    /// Those of templates in which this process has had runs.
+    /// Those of templates.
     other_namespaces: Mutex<BTreeSet<String>>,
     templates_dir: Option<PathBuf>,
     start_s: u64,
@@ -58,7 +59,9 @@ impl Kubernetes {
         if let Some(dir) = &config.templates_dir {
             dir.read_dir().with_context(|| format!("can't read --pod-templates {}", dir.display()))?;
         }
-        Ok(Kubernetes { api, namespace, other_namespaces: Mutex::default(), templates_dir: config.templates_dir.clone(), start_s, users })
+        let mut others = config.templates_dir.as_deref().map(template::namespaces).unwrap_or_default();
+        others.remove(&namespace);
+        Ok(Kubernetes { api, namespace, other_namespaces: others.into(), templates_dir: config.templates_dir.clone(), start_s, users })
     }
 
     async fn list_in(&self, namespace: &str, owner: &str) -> Result<BTreeSet<Place>, Fault> {
@@ -66,8 +69,8 @@ impl Kubernetes {
         for kind in ["pods", "secrets"] {
             // With this version, the server answers from its cache.
             let list = self.api.list_names(&format!("{namespace}/{kind}?labelSelector={OWNER_LABEL}%3D{owner}&resourceVersion=0")).await?;
-            let staying = items(&list["items"]).map(|item| &item["metadata"]).filter(|metadata| metadata["deletionTimestamp"].is_null());
-            let names = staying.filter_map(|metadata| metadata["name"].as_str());
+            let staying = items(&list["items"]).filter(|item| !status::is_overdue(item, wall_now()));
+            let names = staying.filter_map(|item| item["metadata"]["name"].as_str());
             places.extend(names.map(|name| Place { namespace: namespace.into(), name: name.into() }));
         }
         Ok(places)
@@ -145,9 +148,10 @@ impl Service for Kubernetes {
         if has_sidecars { self.stop(place, true).await } else { Ok(()) }
     }
 
-    async fn remove(&self, place: &Place) -> Result<(), Fault> {
+    async fn remove(&self, place: &Place) -> Result<bool, Fault> {
         found(self.api.delete(&secret(place), None).await)?;
-        found(self.api.delete(&pod(place), None).await).map(drop)
+        let has_ended = |pod: &Value| matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
+        Ok(found(self.api.delete(&pod(place), None).await)?.is_none_or(|pod| has_ended(&pod) || status::is_overdue(&pod, wall_now())))
     }
 
     async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {

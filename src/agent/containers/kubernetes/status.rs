@@ -40,6 +40,12 @@ pub fn own_name(pod: &Value) -> &str {
     pod["metadata"]["annotations"][CONTAINER_ANNOTATION].as_str().unwrap_or(text(&pod["spec"]["containers"][0]["name"]))
 }
 
+/// Whether a deleted Pod has outlived its grace. Then its node is dead or hangs, and waiting does not help.
+pub fn is_overdue(pod: &Value, now: UnixMs) -> bool {
+    const PATIENCE_MS: i64 = 30_000;
+    time(&pod["metadata"]["deletionTimestamp"]).is_some_and(|grace_end| now > grace_end + PATIENCE_MS)
+}
+
 /// `last` is the Pod at the moment of its deletion, or null.
 pub fn of_deleted(last: &Value) -> State {
     match of(last, &Value::Null) {
@@ -67,7 +73,7 @@ pub fn of(pod: &Value, events: &Value) -> State {
     } else if !end.is_null() || status["phase"] == "Failed" && own["state"]["running"].is_null() && !is_given_up {
         State::NeverRan(failure(pod))
     } else if is_deleted || is_given_up {
-        State::Unknown("its Pod is being deleted, and its node has not confirmed the end".into())
+        State::Terminating("its Pod is being deleted, and its node has not confirmed the end".into())
     } else if let Some(since) = time(&own["state"]["running"]["startedAt"]) {
         State::Running { since }
     } else {

@@ -1,10 +1,12 @@
 //! Finds and checks the Pod template of a job. Like a secret, a template serves its folder and all folders below it.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use serde_json::{Value, json};
 
+use chrono_flow_model::containers::as_kubectl_reads;
 use chrono_flow_model::input::tree::Documents;
 use chrono_flow_model::secrets::places;
 use chrono_flow_platform::os::files;
@@ -12,6 +14,7 @@ use chrono_flow_platform::os::files;
 use super::status::items;
 
 const DEFAULT: &str = "default";
+const LISTED_MAX: usize = 10_000;
 const FILE_BYTES_MAX: usize = 1024 * 1024;
 /// The places that `manifest` adds to. The API server checks the others.
 const OBJECTS: [&str; 7] = [
@@ -34,21 +37,30 @@ pub fn find(dir: Option<&Path>, job: &str, wanted: Option<&str>) -> Result<Value
     let paths = places(job, name).filter(|path| is_plain(path) && !name.contains('/'));
     for file in paths.flat_map(|path| ["yaml", "yml", "json"].map(|extension| format!("{path}.{extension}"))) {
         let Some(dir) = dir else { break };
-        let text = match files::document(&dir.join(&file), FILE_BYTES_MAX) {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename) => continue,
-            other => other.map_err(|error| format!("can't read the Pod template {file}: {error}"))?,
-        };
-        let mut documents = Documents::within(FILE_BYTES_MAX);
-        documents.add(&file, &text);
-        return match (documents.broken.first(), &documents.read[..]) {
-            (Some((place, why)), _) => Err(format!("the Pod template {place} is not valid: {why}")),
-            (None, [one]) => checked(Value::Object(one.fields.clone())).map_err(|why| format!("the Pod template {file} {why}")),
-            (None, _) => Err(format!("the Pod template {file} must have exactly one document")),
-        };
+        if let Some(template) = read(&dir.join(&file), &file)? {
+            return Ok(template);
+        }
     }
     match wanted {
         Some(name) => Err(format!("the worker does not allow the template `{name}`: --pod-templates has no {name}.yaml for this folder")),
         None => Ok(built_in()),
+    }
+}
+
+/// `file` is its name in messages.
+fn read(path: &Path, file: &str) -> Result<Option<Value>, String> {
+    let text = match files::document(path, FILE_BYTES_MAX) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename) => {
+            return Ok(None);
+        }
+        other => other.map_err(|error| format!("can't read the Pod template {file}: {error}"))?,
+    };
+    let mut documents = Documents::within(FILE_BYTES_MAX);
+    documents.add(file, &text);
+    match (documents.broken.first(), &documents.read[..]) {
+        (Some((place, why)), _) => Err(format!("the Pod template {place} is not valid: {why}")),
+        (None, [one]) => checked(Value::Object(one.fields.clone())).map(Some).map_err(|why| format!("the Pod template {file} {why}")),
+        (None, _) => Err(format!("the Pod template {file} must have exactly one document")),
     }
 }
 
@@ -65,6 +77,7 @@ fn checked(mut pod: Value) -> Result<Value, String> {
     if pod["apiVersion"] != "v1" || pod["kind"] != "Pod" {
         return Err("needs `apiVersion: v1` and `kind: Pod`".into());
     }
+    as_kubectl_reads(&mut pod["spec"]);
     let given = |place: &str| pod.pointer(place).filter(|value| !value.is_null());
     let no_object = OBJECTS.iter().find(|place| given(place).is_some_and(|value| !value.is_object())).map(|place| ("an object", place));
     let no_list = LISTS.iter().find(|place| given(place).is_some_and(|value| !value.is_array())).map(|place| ("a list", place));
@@ -86,25 +99,22 @@ fn checked(mut pod: Value) -> Result<Value, String> {
     if items(&pod["spec"]["containers"]).next().is_none() {
         pod["spec"]["containers"] = json!([{}]);
     }
-    pod.pointer_mut("/spec/volumes").into_iter().for_each(read_modes);
     Ok(pod)
 }
 
-/// In the YAML of Kubernetes, `0440` is an octal number. In ours, it is a text.
-fn read_modes(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(read_modes),
-        Value::Object(fields) => {
-            for (name, value) in fields.iter_mut().filter(|(name, _)| !matches!(name.as_str(), "csi" | "flexVolume" | "ephemeral")) {
-                let digits = value.as_str().and_then(|text| text.strip_prefix('0')).filter(|_| name == "mode" || name == "defaultMode");
-                match digits.and_then(|digits| u32::from_str_radix(digits.trim_start_matches('o'), 8).ok()) {
-                    Some(mode) => *value = mode.into(),
-                    None => read_modes(value),
-                }
-            }
-        }
-        _ => {}
+/// The namespaces that the templates in a folder name. Blocks.
+pub fn namespaces(dir: &Path) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let mut paths = vec![dir.to_owned()];
+    // The limit ends a circle of links.
+    for _ in 0..LISTED_MAX {
+        let Some(path) = paths.pop() else { break };
+        let entries = path.read_dir().into_iter().flatten().flatten();
+        paths.extend(entries.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b".")).map(|entry| entry.path()));
+        let template = path.is_file().then(|| read(&path, "").ok()?).flatten().unwrap_or_default();
+        names.extend(template["metadata"]["namespace"].as_str().map(str::to_owned));
     }
+    names
 }
 
 pub fn is_namespace(name: &str) -> bool {

@@ -17,6 +17,7 @@ type Cursor = (i64, u64);
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Position {
     cursors: [Cursor; 2],
+    is_within_line: [bool; 2],
     /// The size of the masked output up to there.
     bytes: u64,
     pub has_gap: bool,
@@ -63,7 +64,9 @@ impl Transcript {
     /// Begins a reading, and returns its Unix time. It overlaps the last one, which proves that nothing lies between them.
     pub fn reopen(&mut self) -> Option<i64> {
         self.cursors = None;
-        self.latest_ns().map(|at_ns| at_ns / SECOND_NS - 1)
+        // Docker gives all pieces of a long line the time of the first.
+        let open_lines = self.position.cursors.iter().zip(self.position.is_within_line).filter(|(_, is_within)| *is_within);
+        open_lines.map(|((at_ns, _), _)| *at_ns).min().or(self.latest_ns()).map(|at_ns| at_ns / SECOND_NS - 1)
     }
 
     pub fn push(&mut self, entry: Entry) {
@@ -89,6 +92,7 @@ impl Transcript {
         }
         let known = if stored.0 == at_ns { stored.1.saturating_sub(before) } else { 0 };
         *stored = *cursor;
+        self.position.is_within_line[index] = !entry.bytes.ends_with(b"\n");
         let new = &entry.bytes[known as usize..];
         match &mut self.mask {
             _ if is_first_line => {}
@@ -173,6 +177,14 @@ mod tests {
                 assert_eq!(stored, "one\none\na ***\nset back\nend", "{saved}, {crash}");
             }
         }
+    }
+
+    #[test]
+    fn a_reading_begins_before_a_line_that_has_not_ended() {
+        let mut transcript = transcript(Position::default(), "", Beginning::Assumed);
+        read(&mut transcript, &[(10 * SECOND_NS, "50 %\r")]);
+        transcript.push(Entry { at_ns: 60 * SECOND_NS, stream: Stream::Stderr, bytes: "warning\n".into(), follows_gap: false });
+        assert_eq!(transcript.reopen(), Some(9));
     }
 
     #[test]

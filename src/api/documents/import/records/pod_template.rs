@@ -11,14 +11,8 @@ use super::pod::{self, expand};
 use super::reader::{Node, flag};
 use crate::documents::import::carried::Carried;
 use crate::documents::import::units;
-use chrono_flow_model::containers::{DEFAULT_REGISTRY, Image};
+use chrono_flow_model::containers::{DEFAULT_REGISTRY, Image, as_kubectl_reads};
 use chrono_flow_model::limits;
-
-/// The fields of a Pod that are booleans.
-const FLAGS: &str = "allowPrivilegeEscalation automountServiceAccountToken enableServiceLinks hostIPC hostNetwork hostPID hostUsers optional \
-    privileged readOnly readOnlyRootFilesystem runAsNonRoot setHostnameAsFQDN shareProcessNamespace stdin stdinOnce tty";
-/// The fields of a Pod whose keys users choose, and whose values are texts.
-const PAIRS: &[&str] = &["annotations", "labels", "matchLabels", "nodeSelector", "options", "volumeAttributes"];
 
 /// `template` is that of the Job, with `metadata` and `spec`.
 pub fn set(job: &mut Carried, template: &Node, namespace: Option<String>) {
@@ -29,7 +23,8 @@ pub fn set(job: &mut Carried, template: &Node, namespace: Option<String>) {
     for container in containers.iter().chain(&pod.get("initContainers").items()) {
         let privileged = container.get("securityContext").get("privileged");
         if privileged.peek().and_then(|text| flag(&text)) == Some(true) {
-            privileged.refuse::<()>("workers start no privileged container. Keep the CronJob, or give it only the `capabilities` that it needs");
+            privileged
+                .refuse::<()>("workers start no privileged container. Keep the CronJob, or give it only the `capabilities` that it needs");
         }
     }
     let Some((first, others)) = containers.split_first() else { return };
@@ -203,23 +198,4 @@ fn references(node: &Node) -> Vec<String> {
 /// Takes a text whose references have no values.
 fn literal(node: &Node) -> String {
     expand(&node.text().unwrap_or_default(), |_| None)
-}
-
-/// kubectl reads YAML 1.1, in which `0755` is an octal number and `yes` is true. Our reader leaves both as texts.
-fn as_kubectl_reads(value: &mut Value) {
-    value.as_array_mut().into_iter().flatten().for_each(as_kubectl_reads);
-    for (key, member) in value.as_object_mut().into_iter().flatten().filter(|(key, _)| !PAIRS.contains(&key.as_str())) {
-        let read = match member.as_str() {
-            Some(text) if key == "mode" || key == "defaultMode" => {
-                let digits = text.strip_prefix("0o").or(text.strip_prefix('0'));
-                digits.and_then(|digits| u32::from_str_radix(digits, 8).ok()).map(Value::from)
-            }
-            Some(text) if FLAGS.split_whitespace().any(|name| name == key) => flag(text).map(Value::from),
-            _ => None,
-        };
-        match read {
-            Some(read) => *member = read,
-            None => as_kubectl_reads(member),
-        }
-    }
 }
