@@ -1,0 +1,105 @@
+//! Scenarios that only Kubernetes has.
+
+use chrono_flow_test_support::api::instant_ms;
+use chrono_flow_test_support::wait::now_ms;
+use serde_json::json;
+
+use super::scenario::{Scenario, name_of};
+use crate::sandbox::{BUSYBOX, NODE, until};
+
+/// After a forced deletion, the API knows no Pod, but its command lives on for some seconds.
+pub fn a_vanished_pod_keeps_its_place_until_it_is_lost(s: &mut Scenario) {
+    const LOST_AFTER_S: i64 = 25;
+    s.start(&[]);
+    let job = s.job("long", json!({"command": s.witness.hold_stubbornly(), "overlap": "queue_one", "lost_after_s": LOST_AFTER_S}));
+    let old = s.run(&job);
+    s.wait_running(&old);
+    let new = s.run(&job);
+    let deleted_ms = now_ms();
+    s.admin(&format!("delete pod {} --force --wait=false", name_of(&s.objects(&old)[0])));
+    s.ends(&old, "lost");
+    s.wait_running(&new);
+    s.witness.release(&new);
+    // Kubernetes rounds its times down to seconds.
+    assert!(instant_ms(&s.ends(&new, "succeeded")["started_at"]) >= deleted_ms + (LOST_AFTER_S - 1) * 1000);
+}
+
+pub fn a_deleted_pod_fails_even_if_it_exits_with_0(s: &mut Scenario) {
+    s.start(&[]);
+    let command = format!("trap 'sleep 2; exit 0' TERM; echo begun; {} & wait", s.witness.hold());
+    let run = s.run_new("polite", json!({"exec": ["sh", "-c", command], "kill_grace_s": 600}));
+    s.wait_running(&run);
+    s.wait(&run, "the output is live", |_| s.output(&run) == "begun\n");
+    s.admin(&format!("delete pod {} --wait=false", name_of(&s.objects(&run)[0])));
+    assert_eq!(s.fails(&run, "its Pod was deleted")["exit_code"], 0);
+    assert!(s.output(&run).starts_with("begun\n"));
+}
+
+pub fn a_pending_pod_says_why_and_is_given_up(s: &mut Scenario) {
+    s.set_template(&s.folder, "nowhere", json!({"nodeSelector": {"disk": "tape"}, "containers": [{"name": "job"}]}));
+    s.set_template(&s.folder, "incomplete", json!({"containers": [{"name": "job", "envFrom": [{"secretRef": {"name": "forgotten"}}]}]}));
+    s.start(&[]);
+    let job = |name| s.job(name, json!({"command": "true", "container": {"template": name}}));
+    let nowhere = job("nowhere");
+    let [waiting, cancelled, incomplete] = [&nowhere, &nowhere, &job("incomplete")].map(|job| s.run(job));
+    let shown = s.wait_error(&waiting, "node affinity/selector");
+    let why = s.api.get(&format!("/jobs/{}/explain?at={}", nowhere["id"], shown["scheduled_at"].as_str().unwrap())).text;
+    assert!(why.contains("node affinity/selector"), "{why}");
+    // `activeDeadlineSeconds` does not end such a Pod.
+    s.wait_error(&cancelled, "has no node");
+    s.cancel(&cancelled);
+    s.wait(&cancelled, "it is cancelled", |shown| shown["reason"] == "requested");
+    s.wait_error(&incomplete, "forgotten");
+
+    // With this limit from the beginning, a busy machine would end the runs before the checks above.
+    s.worker.stop();
+    s.start(&[("--container-start-s", "1")]);
+    s.fails(&waiting, "has no node");
+    s.fails(&incomplete, "forgotten");
+}
+
+pub fn a_sidecar_does_not_keep_the_run_open(s: &mut Scenario) {
+    // The statuses are sorted by name, so that of the sidecar comes first.
+    let sidecar = json!({"name": "a-proxy", "image": BUSYBOX, "command": ["sleep", "3600"]});
+    s.set_template(&s.folder, "default", json!({"containers": [{"name": "job"}, sidecar]}));
+    s.start(&[]);
+    s.set_secret("db", "correct horse");
+    let run = s.run_new("main", json!({"command": format!("{}; echo $DB", s.witness.hold()), "env": {"DB": {"secret": "db"}}}));
+    s.wait_running(&run);
+    let pod = &s.objects(&run)[0];
+    assert_eq!(pod["spec"]["containers"][1]["name"], "a-proxy");
+    assert_eq!(pod["spec"]["restartPolicy"], "Never");
+    assert!(pod["metadata"]["ownerReferences"].is_null() && !pod.to_string().contains("horse"), "{pod}");
+    s.witness.release(&run);
+    assert_eq!(s.prints(&run), "***\n");
+}
+
+pub fn a_new_token_is_used_without_a_restart(s: &mut Scenario) {
+    let dir = s.own_account().display().to_string();
+    s.admin("create secret generic old-token");
+    s.admin(&format!("create token worker --bound-object-kind Secret --bound-object-name old-token >{dir}/token"));
+    s.start(&[]);
+    s.admin(&format!("create token worker >{dir}/new; cd {dir}; cp token old; mv new token"));
+    s.admin("delete secret old-token");
+    let ask = format!(r#"cd {dir}; curl -s --cacert ca.crt --oauth2-bearer "$(cat old)" https://{NODE}:6443/api"#);
+    until("the old token has expired", || s.sandbox.sh(&ask).contains("Unauthorized").then_some(()));
+    s.prints(&s.run_new("later", json!({"command": "true"})));
+}
+
+pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
+    s.start(&[]);
+    let flood = r#"awk 'BEGIN { for (n = 0; n < 11000; n++) printf "%0999d\n", n }'"#;
+    let run =
+        s.run_new("loud", json!({"command": format!("echo first; {}; {flood}; while sleep 1; do echo last; done", s.witness.hold())}));
+    s.wait_running(&run);
+    s.wait(&run, "the output is live", |_| s.output(&run) == "first\n");
+    s.worker.stop();
+    s.witness.release(&run);
+    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    s.start(&[]);
+    s.wait(&run, "the output goes on", |_| s.output(&run).ends_with("last\n"));
+    s.cancel(&run);
+    assert_eq!(s.ends(&run, "cancelled")["output_truncated"], true);
+    let output = s.output(&run);
+    assert!(output.starts_with("first\n") && output.contains("output may be missing"), "{output:.200}");
+}
