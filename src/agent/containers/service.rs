@@ -66,6 +66,8 @@ pub enum State {
     Exited(Box<Exited>),
     /// Its command has not run, and never will.
     NeverRan(String),
+    /// The back end has killed it, and has kept no exit code.
+    Killed(String),
     /// It does not run any more, and its result is gone.
     Removed(String),
 }

@@ -188,7 +188,7 @@ impl Course {
     }
 
     pub fn has_proof(&self) -> bool {
-        matches!(self.state, State::Exited(_) | State::NeverRan(_) | State::Removed(_))
+        matches!(self.state, State::Exited(_) | State::NeverRan(_) | State::Killed(_) | State::Removed(_))
     }
 
     pub fn is_over(&self, now: UnixMs) -> bool {
@@ -204,7 +204,7 @@ impl Course {
             (State::NeverRan(why) | State::Removed(why), None) if self.events.started_at.is_some() => ContainerEnd::lost(now, why.clone()),
             (State::NeverRan(_), Some(Cause::Ending(why))) => ContainerEnd::stopped(now, why),
             (State::NeverRan(_), Some(Cause::NoStart(why))) => ContainerEnd::failed(now, why),
-            (State::NeverRan(why), None) => ContainerEnd::failed(now, why.clone()),
+            (State::NeverRan(why), None) | (State::Killed(why), _) => ContainerEnd::failed(now, why.clone()),
             (State::Removed(why), _) => ContainerEnd::lost(now, why.clone()),
             _ => {
                 let why = self.doubt().map(|(_, why)| why).unwrap_or_default();

@@ -18,18 +18,22 @@ use bollard::query_parameters::{
     ContainerArchiveInfoOptions, CreateContainerOptions, KillContainerOptions, ListContainersOptions, LogsOptions, RemoveContainerOptions,
     UploadToContainerOptions,
 };
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
 use rustix::process::geteuid;
 
 use crate::users::{User, Users};
-use chrono_flow_model::containers::{ContainerRules, Mount, OWN_DIR};
+use chrono_flow_model::containers::{Backend, ContainerRules, Mount, OWN_DIR};
 use chrono_flow_model::{Stream, failpoint};
+use chrono_flow_platform::os::clock;
 
 use super::host;
 use super::plan::{Account, OWNER_LABEL, Place, Plan};
 use super::service::{Entries, Entry, Fault, Progress, Service, State, found};
 use socket::Socket;
+
+/// The times in the log of Podman have whole seconds.
+const WRITTEN_AFTER_MS: i64 = 1_500;
 
 pub struct Docker {
     socket: Socket,
@@ -112,14 +116,16 @@ impl Service for Docker {
 
     async fn start(&self, plan: &Plan) -> Result<(), Fault> {
         let daemon = self.socket.connect().await.map_err(|fault| Fault::Busy(fault.to_string()))?;
-        let why = match self.socket.make(daemon.api.start_container(&plan.place.name, None)).await {
-            Err(Fault::Refused(why) | Fault::Missing(why)) => why,
+        let fault = match self.socket.make(daemon.api.start_container(&plan.place.name, None)).await {
+            Err(fault @ (Fault::Refused(_) | Fault::Missing(_))) => fault,
             other => return other.map(drop),
         };
         // An error of the daemon does not prove that nothing has started.
         match state::look(&self.socket, &plan.place.name).await {
-            Ok(State::Created | State::Removed(_)) => Err(Fault::Refused(format!("can't start its container: {why}"))),
-            _ => Err(Fault::Unanswered(why)),
+            // `container prune` takes containers that wait for their turn.
+            Ok(State::Removed(_)) if matches!(fault, Fault::Missing(_)) => Err(fault),
+            Ok(State::Created | State::Removed(_)) => Err(Fault::Refused(format!("can't start its container: {fault}"))),
+            _ => Err(Fault::Unanswered(fault.to_string())),
         }
     }
 
@@ -127,16 +133,19 @@ impl Service for Docker {
         state::watch(&self.socket, &place.name)
     }
 
-    async fn log(&self, place: &Place, since_s: Option<i64>, follow: bool) -> Result<Entries, Fault> {
+    async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
         let since = since_s.and_then(|since| since.try_into().ok()).unwrap_or(0);
-        let options = LogsOptions { follow, since, stdout: true, stderr: true, timestamps: true, ..Default::default() };
+        // When Podman follows, it drops lines after the exit. So it is asked again and again, for the lines that are surely written whole.
+        let polls = follows && self.rules.backend == Backend::Podman;
+        let until_ns = if polls { (clock::wall_now().0 - WRITTEN_AFTER_MS) * 1_000_000 } else { i64::MAX };
+        let options = LogsOptions { follow: follows && !polls, since, stdout: true, stderr: true, timestamps: true, ..Default::default() };
         let socket = self.socket.clone();
         let entries = self.socket.connect().await?.api.logs(&place.name, Some(options)).map(move |frame| match frame {
             Ok(LogOutput::StdErr { message }) => Entry::parse(Stream::Stderr, message),
             Ok(other) => Entry::parse(Stream::Stdout, other.into_bytes()),
             Err(error) => Err(socket.fault(error)),
         });
-        Ok(entries.boxed())
+        Ok(entries.try_filter(move |entry| std::future::ready(entry.at_ns < until_ns)).boxed())
     }
 
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {

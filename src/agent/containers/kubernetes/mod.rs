@@ -77,8 +77,8 @@ impl Kubernetes {
     }
 
     /// Whether the kubelet is alive, and still pulls. It does nothing else for the Pod meanwhile, and reads the Secret only afterwards.
-    async fn is_held_by_pull(&self, place: &Place, object: &Value) -> Result<bool, Fault> {
-        if !status::is_before_own_pull_ends(object, &watch::events(&self.api, place).await?) {
+    async fn is_held_by_pull(&self, place: &Place, object: &Value, events: &Value) -> Result<bool, Fault> {
+        if !status::is_before_own_pull_ends(object, events) {
             return Ok(false);
         }
         let log = api::within(ASK_WAIT, self.log(place, None, false)).await;
@@ -140,7 +140,12 @@ impl Service for Kubernetes {
         self.stop(place, true).await?;
         // Without its Secret, the container can't start. The kubelet has until the next call to hear of that.
         let was_gone = found(self.api.delete(&secret(place), None).await)?.is_none();
-        Ok(was_gone && self.is_held_by_pull(place, &object).await?)
+        let events = watch::events(&self.api, place).await?;
+        // While the kubelet waits for a volume, it ignores the deadline, but not a deletion.
+        if status::latest(&events).is_some_and(|event| event["reason"] == "FailedMount" || event["reason"] == "FailedAttachVolume") {
+            self.api.delete(&pod(place), None).await?;
+        }
+        Ok(was_gone && self.is_held_by_pull(place, &object, &events).await?)
     }
 
     async fn stop_sidecars(&self, place: &Place) -> Result<(), Fault> {

@@ -12,6 +12,7 @@ pub const CONTAINER_ANNOTATION: &str = "chrono-flow/container";
 /// The kubelet cuts the last message of a container to this size, and to its share of the size for all containers.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024;
 const MESSAGES_BYTES_MAX: usize = 12 * 1024;
+const QUOTED_CHARS_MAX: usize = 500;
 /// The times of a node and the server have whole seconds, and come from two clocks.
 const CLOCK_MARGIN_MS: i64 = 5_000;
 
@@ -51,7 +52,7 @@ pub fn of_deleted(last: &Value) -> State {
     match of(last, &Value::Null) {
         _ if last.is_null() => State::Unknown("its Pod was deleted, or never made".into()),
         _ if last["spec"]["nodeName"].is_null() => State::NeverRan("its Pod was deleted before it had a node".into()),
-        proof @ (State::Exited(_) | State::NeverRan(_) | State::Removed(_)) => proof,
+        proof @ (State::Exited(_) | State::NeverRan(_) | State::Killed(_) | State::Removed(_)) => proof,
         _ => State::Unknown("its Pod was deleted, and its node has not confirmed the end".into()),
     }
 }
@@ -68,6 +69,8 @@ pub fn of(pod: &Value, events: &Value) -> State {
         State::NeverRan(format!("can't start its container: {}", text(&end["message"])))
     } else if let Some(started_at) = time(&end["startedAt"]) {
         State::Exited(Box::new(exited(pod, own, started_at)))
+    } else if status["phase"] == "Failed" && status["reason"] == "Evicted" && own["state"]["running"].is_null() {
+        State::Killed(failure(pod))
     } else if !end.is_null() && has_existed {
         State::Removed(format!("{}, and its result is unknown", failure(pod)))
     } else if !end.is_null() || status["phase"] == "Failed" && own["state"]["running"].is_null() && !is_given_up {
@@ -85,12 +88,15 @@ fn failure(pod: &Value) -> String {
     let status = &pod["status"];
     let disruption = with(&status["conditions"], "type", "DisruptionTarget");
     let code = |init: &Value| init["state"]["terminated"]["exitCode"].as_i64().filter(|code| *code != 0);
-    let failed_init = items(&status["initContainerStatuses"]).find_map(|init| Some((text(&init["name"]), code(init)?)));
+    let failed_init = items(&status["initContainerStatuses"]).find_map(|init| Some((init, code(init)?)));
     match failed_init {
         _ if !status["reason"].is_null() => format!("Kubernetes has ended its Pod ({})", words(status)),
         _ if disruption["status"] == "True" => format!("its Pod was evicted ({})", words(disruption)),
         _ if !pod["metadata"]["deletionTimestamp"].is_null() => "its Pod was deleted".into(),
-        Some((name, code)) => format!("the init container `{name}` of its Pod has failed with the exit code {code}"),
+        Some((init, code)) => {
+            let last_words = String::from_iter(words(&init["state"]["terminated"]).chars().take(QUOTED_CHARS_MAX));
+            format!("the init container `{}` of its Pod has failed with the exit code {code} ({last_words})", text(&init["name"]))
+        }
         None => "its Pod has failed".into(),
     }
 }
@@ -175,7 +181,7 @@ fn pending(pod: &Value, own: &Value, events: &Value) -> State {
 }
 
 /// The list has the order in which the events first happened.
-fn latest(events: &Value) -> Option<&Value> {
+pub fn latest(events: &Value) -> Option<&Value> {
     items(&events["items"]).max_by_key(|event| time(&event["lastTimestamp"]))
 }
 

@@ -13,7 +13,7 @@ use chrono_flow_model::UnixMs;
 use chrono_flow_model::containers::Backend;
 
 use super::notes::Note;
-use super::service::{AGAIN, Fault};
+use super::service::{AGAIN, ASK_WAIT, Fault};
 use super::shared::{News, Shared};
 use transcript::{Beginning, Transcript};
 
@@ -119,9 +119,15 @@ impl Patience {
 impl Reader<'_> {
     async fn read_all(&mut self) {
         let mut was_followed = false;
+        let mut has_ended_in_outage = false;
         while !self.patience.phase.borrow().is_over() {
-            was_followed = self.read(true).await.is_ok();
-            let _ = timeout(AGAIN, self.patience.end()).await;
+            let began = Instant::now();
+            let result = self.read(true).await;
+            was_followed = result.is_ok();
+            has_ended_in_outage = matches!(result, Err(Fault::Busy(_))) || has_ended_in_outage && began.elapsed() < ASK_WAIT;
+            // Podman goes through the whole log for each reading.
+            let rest = if self.note.backend == Backend::Podman { SILENCE_MAX.min(began.elapsed() * 4) } else { Duration::ZERO };
+            let _ = timeout(AGAIN + rest, self.patience.end()).await;
         }
         // A stream that follows can end before the last lines.
         while let Err(fault) = self.read(false).await {
@@ -130,6 +136,9 @@ impl Reader<'_> {
             }
         }
         self.transcript.finish(was_followed);
+        if has_ended_in_outage && self.note.backend == Backend::Docker {
+            self.transcript.gap("Docker was down near the end of the command");
+        }
     }
 
     async fn read(&mut self, follows: bool) -> Result<(), Fault> {
