@@ -49,7 +49,7 @@ fn a_healthy_cluster_has_no_troubles() {
 #[test]
 fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
     type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-    let cases: [Case; 39] = [
+    let cases: [Case; 40] = [
         ("too_few_voters", None, |facts| _ = facts.voters.pop()),
         ("too_few_voters", None, |facts| facts.learners.push((4, "c-4:12000".into()))),
         ("worker_away", None, |facts| facts.never_returned.push(WorkerId("w-2".into()))),
