@@ -67,7 +67,10 @@ struct Chain {
 }
 
 fn openssl(dir: &Path, arguments: &str) -> bool {
-    Command::new("openssl").args(arguments.split_whitespace()).current_dir(dir).output().unwrap().status.success()
+    let mut command = Command::new("openssl");
+    // Otherwise `x509` spends most of its time on the authorities of the machine.
+    command.env("SSL_CERT_FILE", "/dev/null");
+    command.args(arguments.split_whitespace()).current_dir(dir).output().unwrap().status.success()
 }
 
 fn request(dir: &Path, name: &str, subject: &str, key: &str) {

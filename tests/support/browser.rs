@@ -51,12 +51,12 @@ impl Browser {
             "--disable-background-networking",
             "--no-proxy-server",
             "--window-size=1440,1000",
-            // These save processor time: fewer processes, and no new one for each page.
+            // These save processor time: fewer processes, no new one for each page, and no hidden pages for the address bar.
             "--disable-extensions",
             "--in-process-gpu",
             "--disable-software-rasterizer",
             "--disable-site-isolation-trials",
-            "--disable-features=BackForwardCache,RenderDocument",
+            "--disable-features=BackForwardCache,RenderDocument,WebUIOmniboxPopup,WebUIOmniboxAimPopup",
             &format!("--user-data-dir={}", profile.path().join("profile").display()),
         ];
         let wanted = json!({"browserName": "chrome", "goog:chromeOptions": {"args": arguments}, "goog:loggingPrefs": {"browser": "ALL"}});
