@@ -55,8 +55,8 @@ podSecurityContext:
 
 # The one server, or each controller.
 server:
-  # An upgrade waits this long after a controller is ready, so that all workers have reached it before the next one stops.
-  minReadySeconds: 10
+  # A controller is not ready before this age, so that all workers have reached it before an upgrade stops the next one.
+  readyDelaySeconds: 10
   # Every decision waits for an fsync on this volume. Kubernetes allows no later change of these two values.
   storage: {size: 5Gi, className: ""}
   # No CPU limit: a throttled controller looks disconnected.

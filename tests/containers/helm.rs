@@ -106,7 +106,7 @@ impl<'a> Release<'a> {
         let values = json!({
             "mode": mode,
             "image": {"repository": "localhost/chrono-flow", "tag": "1"},
-            "server": {"minReadySeconds": 2},
+            "server": {"readyDelaySeconds": 2},
             "workers": {"pods": {"replicas": 1}},
         });
         Release { sandbox, namespace: mode, values, token: String::new() }

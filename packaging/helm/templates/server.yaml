@@ -22,9 +22,6 @@ spec:
   ordinals: {start: 1}
   # New controllers wait for each other. An upgrade still replaces one Pod at a time.
   podManagementPolicy: Parallel
-  {{- if $isCluster }}
-  minReadySeconds: {{ .Values.server.minReadySeconds }}
-  {{- end }}
   selector:
     matchLabels: {{- $labels | nindent 6 }}
   template:
@@ -95,6 +92,8 @@ spec:
           {{- if $isCluster }}
           readinessProbe:
             httpGet: {path: /readyz, port: http}
+            # Not minReadySeconds, which Kubernetes may ignore with the policy Parallel.
+            initialDelaySeconds: {{ .Values.server.readyDelaySeconds }}
             periodSeconds: 2
             timeoutSeconds: 2
           # Requests still arrive until Kubernetes has removed this Pod from the Service.
