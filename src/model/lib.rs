@@ -3,7 +3,7 @@
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
 //! - `occurrences`: the work of a job for one due time, and its result. `secrets`: those that the cluster stores.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
-//! - `hooks`: addresses at which other services start jobs. `containers`: images, mounts, and the rules of a worker for them.
+//! - `hooks`: addresses at which other services start jobs. `containers`: the back ends, and the rules of a worker.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
@@ -46,7 +46,6 @@ pub use calendars::backfill::{Backfill, BackfillAction, BackfillPreview, Backfil
 pub use calendars::calendar::{Calendar, CalendarRevision, WhenClosed, Window};
 pub use calendars::date::{Date, Weekday};
 pub use calendars::marks::{Marks, Move, SkipOrder};
-pub use containers::{Container, Login, Pull};
 pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
 pub use flows::fields::{Edge, FanOut, Need, On, Stage};
@@ -54,6 +53,7 @@ pub use flows::lock::{Lock, LockInfo, LockUser, Per};
 pub use flows::member::{Membership, StepEdge, Values};
 pub use form::Misfit;
 pub use ids::{ClusterId, Epoch, JobId, NodeId, Revision, RunId, SessionId, WorkerId};
+pub use jobs::container::field::{Container, Login, Pull};
 pub use jobs::cores::Cores;
 pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy, Policy};
 pub use jobs::parameters::{ParameterRule, ParameterType};

@@ -39,7 +39,7 @@ module! { worker = crate::node::worker: run }
 
 pub mod agent {
     pub use chrono_flow_agent::{
-        Agent, AgentConfig, AgentContext, AgentRequest, AgentStatus, DRAIN_MS_DEFAULT, GrantWish, HELD_RUNS_MAX, OUTPUT_TARGET,
+        Agent, AgentConfig, AgentContext, AgentRequest, AgentStatus, DRAIN_MS_DEFAULT, Extras, GrantWish, HELD_RUNS_MAX, OUTPUT_TARGET,
         PendingReply, ReportQueue, SPOOL_BYTES_MAX_DEFAULT, SessionRequest, begin, begin_with, read_spooled,
     };
     module! { calls = chrono_flow_agent::cluster::calls: CLOSE_DEADLINE, Caller, HEARTBEAT_DEADLINE, LEAVE_PATIENCE, OPEN_DEADLINE,

@@ -45,7 +45,7 @@ pub fn values_path() -> String {
     format!("{OWN_DIR}/values")
 }
 
-pub struct Plan {
+pub struct ContainerPlan {
     pub place: Place,
     pub owner: String,
     pub launch: Arc<Launch>,
@@ -73,7 +73,7 @@ pub struct Account {
     pub groups: Vec<u32>,
 }
 
-impl Plan {
+impl ContainerPlan {
     pub fn labels(&self) -> BTreeMap<&'static str, String> {
         [(OWNER_LABEL, self.owner.clone()), (RUN_LABEL, self.launch.run.to_string())].into()
     }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use chrono_flow_model::{Stream, UnixMs};
 
-use super::plan::{Place, Plan};
+use super::plan::{ContainerPlan, Place};
 
 /// The timeout of a call that only asks.
 pub const ASK_WAIT: Duration = Duration::from_secs(10);
@@ -118,11 +118,11 @@ pub type Entries = BoxStream<'static, Result<Entry, Fault>>;
 #[async_trait]
 pub trait Service: Send + Sync {
     /// Checks a plan against this machine, and adds what only this back end knows. Blocks.
-    fn complete(&self, plan: &mut Plan) -> Result<(), String>;
+    fn complete(&self, plan: &mut ContainerPlan) -> Result<(), String>;
     /// Does all that can be done without running the command. Can be repeated.
-    async fn prepare(&self, plan: &Plan, progress: &Progress) -> Result<(), Fault>;
+    async fn prepare(&self, plan: &ContainerPlan, progress: &Progress) -> Result<(), Fault>;
     /// A second call may run the command again.
-    async fn start(&self, plan: &Plan) -> Result<(), Fault>;
+    async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault>;
     /// The state now, and after each change. Never ends.
     fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State>;
     /// The log from this Unix time on. Unless it `follows`, it ends with the entries that exist now.

@@ -38,6 +38,8 @@ pub enum News {
 #[derive(Clone, Copy, Default)]
 pub struct Orders {
     pub is_due: bool,
+    /// The worker is stopping. If the start has not been requested, the run goes back to the leader.
+    pub is_held_back: bool,
     pub stop: Option<Stop>,
     pub is_released: bool,
 }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::executor::check_parameters;
 use crate::output::mask;
-use crate::runs::{ContainerEnd, ContainerEvent, ContainerStage, KeptContainer, Launch};
+use crate::runs::{ContainerEnd, ContainerEvent, ContainerStage, Ending, KeptContainer, Launch};
 use chrono_flow_model::containers::{Backend, Image};
 use chrono_flow_model::flows::values::VALUES_VARIABLE;
 use chrono_flow_model::secrets::SecretSource;
@@ -19,7 +19,7 @@ use chrono_flow_platform::os::{clock, secrets};
 
 use super::course::{self, Events};
 use super::notes::Note;
-use super::plan::{self, Place, Plan, Variable};
+use super::plan::{self, ContainerPlan, Place, Variable};
 use super::registry::Credentials;
 use super::service::{AGAIN, Fault, Progress};
 use super::shared::{Orders, Shared, Trouble};
@@ -122,7 +122,7 @@ impl Start<'_> {
         Ok(Started::Perhaps(note, mask::in_order(&secrets)))
     }
 
-    async fn request(&self, plan: &Plan, note: &mut Note) -> Result<Result<(), Fault>, Box<ContainerEnd>> {
+    async fn request(&self, plan: &ContainerPlan, note: &mut Note) -> Result<Result<(), Fault>, Box<ContainerEnd>> {
         let _busy = self.shared.busy.read().await;
         note.events.due_at = clock::wall_now() - self.due_since.map_or(0, |since| since.elapsed().as_millis() as i64);
         self.save(note, ContainerStage::Starting).await?;
@@ -146,8 +146,8 @@ impl Start<'_> {
         let start_s = self.shared.config.start_s;
         loop {
             let orders = *self.orders.borrow_and_update();
-            if let Some(stop) = orders.stop {
-                return Err(Box::new(ContainerEnd::stopped(clock::wall_now(), stop.why)));
+            if let Some(why) = orders.stop.map(|stop| stop.why).or(orders.is_held_back.then_some(Ending::Drained)) {
+                return Err(Box::new(ContainerEnd::stopped(clock::wall_now(), why)));
             }
             if orders.is_released {
                 return Err(failed("it was taken back"));
@@ -166,7 +166,7 @@ impl Start<'_> {
 
 const NO_PERMIT: &str = "the worker has no contact with a leader";
 
-async fn prepare(shared: &Shared, plan: &Plan, progress: &Progress) -> Result<(), String> {
+async fn prepare(shared: &Shared, plan: &ContainerPlan, progress: &Progress) -> Result<(), String> {
     progress.send_replace(format!("waiting for {}", shared.config.rules.backend.title()));
     let mut pause = AGAIN;
     loop {
@@ -192,7 +192,7 @@ async fn clear_way(shared: &Shared, staged: &Staged, progress: &Progress) {
 }
 
 /// Checks the job against the rules of this worker, and reads its secrets.
-async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(Plan, Note, Vec<SecretSource>), String> {
+async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(ContainerPlan, Note, Vec<SecretSource>), String> {
     let Staged { cluster, epoch, launch, env } = staged;
     let job = &launch.spec;
     let rules = &shared.config.rules;
@@ -226,7 +226,7 @@ async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(Plan, Note, Vec<
     sources.retain(|source| !login_sources.contains(source));
     sources.extend(login_sources);
 
-    let mut plan = Plan {
+    let mut plan = ContainerPlan {
         place: Place { namespace: String::new(), name: plan::name_of(*cluster, launch, *epoch) },
         owner: shared.owner(*cluster),
         launch: launch.clone(),

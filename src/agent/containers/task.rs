@@ -91,11 +91,11 @@ impl Task {
                 told_wait.clone_from(&wait);
                 shared.tell(note.kept.run, ContainerEvent::Waits(wait)).await;
             }
-            if let Some(call) = call
-                && self.call(note, call).await
-            {
-                course.done(call);
-                continue;
+            if let Some(call) = call {
+                self.call(note, call, &mut course).await;
+                if course.has_proof() {
+                    continue;
+                }
             }
             tokio::select! {
                 Some(state) = states.next() => course.see(now(), state),
@@ -105,13 +105,22 @@ impl Task {
         }
     }
 
-    /// Returns whether the call has had its effect.
-    async fn call(&self, note: &Note, call: Call) -> bool {
+    async fn call(&self, note: &Note, call: Call, course: &mut Course) {
         let result = match call {
             Call::Withdraw => self.shared.service.withdraw(&note.place).await,
             Call::Terminate | Call::Kill => self.shared.service.stop(&note.place, call == Call::Kill).await.map(|()| true),
         };
-        result.inspect_err(|fault| log::warn!("can't stop the container {}: {fault}", note.place.name)).unwrap_or(false)
+        match result {
+            Ok(true) => course.done(call),
+            Ok(false) => {}
+            Err(fault) => {
+                log::warn!("can't stop the container {}: {fault}", note.place.name);
+                // A withdrawal is several requests, of which the first may have worked.
+                if call != Call::Withdraw && !matches!(fault, Fault::Unanswered(_)) {
+                    course.refused();
+                }
+            }
+        }
     }
 
     /// A full disk must not keep a container from being stopped.

@@ -120,6 +120,11 @@ impl Containers {
         handle
     }
 
+    /// A command that starts during a drain would be stopped halfway.
+    pub fn hold_back(&self) {
+        self.tasks.values().for_each(|handle| handle.orders.send_modify(|orders| orders.is_held_back = true));
+    }
+
     /// Lets the starts and removals finish that are under way, and allows no further start.
     pub async fn leave(&self) {
         let finish = async {

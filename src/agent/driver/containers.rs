@@ -6,22 +6,17 @@ use std::time::Duration;
 use anyhow::Result;
 use tokio::time::{Instant, timeout_at};
 
-use crate::containers::{Containers, News, Note};
+use crate::containers::{News, Note};
 use crate::executor::Executor;
 use crate::output::buffer::{Output, Suspended};
 use crate::runs::{ContainerEvent, Ending, Launch, OutputPlace, Token};
 use chrono_flow_model::{RunId, failpoint};
 
 use super::live::LiveRun;
-use super::{Driver, timer};
+use super::{Driver, next_news, timer};
 
 /// How long a stop waits for the ends of containers. The next process takes over the others.
 const KILL_WAIT: Duration = Duration::from_secs(4);
-
-/// None without containers.
-pub(super) async fn next_news(containers: &mut Option<Containers>) -> Option<(RunId, News)> {
-    containers.as_mut()?.news.recv().await
-}
 
 impl Driver {
     /// `restored` is the place of its run in the table. Without one, the container is only removed.
@@ -54,7 +49,10 @@ impl Driver {
                         failpoint!("worker-after-spawn");
                         live.say_started(now.boot_us);
                     }
-                    ContainerEvent::Ended(_) => self.finish_output(token),
+                    ContainerEvent::Ended(_) => {
+                        self.parts.report_queue.waits(run);
+                        self.finish_output(token);
+                    }
                     ContainerEvent::FoundSecrets(_) | ContainerEvent::Waits(_) => {}
                 }
                 self.parts.runs.container_event(now, token, event);

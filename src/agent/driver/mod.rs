@@ -133,7 +133,7 @@ impl Driver {
                 }
                 notice = notices.recv() => Taken::Notice(notice),
                 request = parts.requests.recv() => Taken::Request(request),
-                Some((run, news)) = containers::next_news(&mut parts.containers) => Taken::Container(run, news),
+                Some((run, news)) = next_news(&mut parts.containers) => Taken::Container(run, news),
                 readable = capture.readable() => { readable.context("can't watch pipes")?; Taken::Nothing }
             }
         };
@@ -200,7 +200,10 @@ impl Driver {
                 let answer = self.read_output(&request);
                 self.answer(reply, answer);
             }
-            Some(AgentRequest::Session(request)) => self.answers.extend(request.apply(now, runs)),
+            Some(AgentRequest::Session(request)) => {
+                self.answers.extend(request.apply(now, runs));
+                self.parts.containers.iter().filter(|_| runs.is_draining()).for_each(Containers::hold_back);
+            }
             Some(AgentRequest::HandOver) => {
                 self.hands_over = true;
                 return false;
@@ -455,6 +458,11 @@ impl Driver {
         }
         Ok(())
     }
+}
+
+/// None without containers.
+async fn next_news(containers: &mut Option<Containers>) -> Option<(RunId, News)> {
+    containers.as_mut()?.news.recv().await
 }
 
 enum Taken {

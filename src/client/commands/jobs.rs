@@ -361,7 +361,8 @@ fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outc
 fn warn_of_pending(pending: u32) {
     if pending > 0 {
         let runs = if pending == 1 { "1 run".to_owned() } else { format!("{pending} runs") };
-        note(format_args!("note: {runs} may still start, because the worker has not responded yet"));
+        let why = "the worker has not responded yet, or is starting a container. `run cancel` stops that";
+        note(format_args!("note: {runs} may still start, because {why}"));
     }
 }
 

@@ -6,11 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::JobSpec;
+use crate::jobs::container::field::{Container, Pull};
+use crate::jobs::container::image::{Image, ImagePattern};
+use crate::jobs::container::mount::{AllowedMount, Mount};
+use crate::jobs::container_checks::field_of_docker;
 use crate::jobs::folder::ruling_folder;
-
-use super::field::{Container, Pull, field_of_docker};
-use super::image::{Image, ImagePattern};
-use super::mount::{AllowedMount, Mount};
 
 const NO_NETWORK: &str = "none";
 

@@ -1,3 +1,5 @@
+//! The names of images, the texts of mounts, and the rules of a worker.
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};

@@ -5,7 +5,10 @@
 //! - `request`: the request of an HTTP job. `revision`: a job with its id, at one of its revisions.
 //! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
 //! - `order`: the orders of lists of jobs. `warning`: a likely mistake, with its code.
+//! - `container`: the field for a container. `container_checks`: its rules.
 
+pub(crate) mod container;
+pub(crate) mod container_checks;
 pub mod cores;
 pub mod folder;
 pub mod namer;

@@ -52,7 +52,7 @@ fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
         request.check()?;
         template::check(request)?;
     }
-    crate::containers::check(spec)
+    super::container_checks::check(spec)
 }
 
 /// A parameter overrides a variable of the job, but never a secret. An existing job may keep a name that it has in both.

@@ -80,6 +80,10 @@ pub struct Course {
     since: UnixMs,
     last_call: Option<(Call, UnixMs)>,
     has_sigterm: bool,
+    /// The calls that may have reached the command.
+    disturbances: u32,
+    /// The ledger has closed the run, so nobody waits for a proof.
+    is_given_up: bool,
     /// The first call to end it.
     halting_since: Option<UnixMs>,
 }
@@ -90,8 +94,18 @@ pub fn too_slow(start_s: u64, why: &str) -> String {
 
 impl Course {
     pub fn new(now: UnixMs, events: Events, limits: Limits, first: State) -> Course {
-        let mut course =
-            Course { events, limits, state: State::Created, since: now, last_call: None, has_sigterm: false, halting_since: None };
+        let disturbances = events.halt.is_some().into();
+        let mut course = Course {
+            events,
+            limits,
+            state: State::Created,
+            since: now,
+            last_call: None,
+            has_sigterm: false,
+            disturbances,
+            is_given_up: false,
+            halting_since: None,
+        };
         course.see(now, first);
         course
     }
@@ -115,6 +129,7 @@ impl Course {
 
     /// The next call to the back end. Save `events` before it.
     pub fn decide(&mut self, now: UnixMs, order: Option<Stop>) -> Option<Call> {
+        self.is_given_up = order.is_some_and(|order| order.why == Ending::GivenUp);
         // Without a sign of life, it may have finished its work long ago.
         if !matches!(self.state, State::Pending(_) | State::Hopeless(_) | State::Created | State::Running { .. }) {
             return None;
@@ -137,6 +152,7 @@ impl Course {
         if self.last_call.is_some_and(|(last, at)| last == call && now < at + AGAIN_MS) {
             return None;
         }
+        self.disturbances += 1;
         self.last_call = Some((call, now));
         self.halting_since = self.halting_since.or(kill_at.map(|_| now));
         Some(call)
@@ -153,6 +169,11 @@ impl Course {
             }
             _ => None,
         }
+    }
+
+    /// The last call has surely had no effect.
+    pub fn refused(&mut self) {
+        self.disturbances -= 1;
     }
 
     /// A call has had its effect.
@@ -181,7 +202,7 @@ impl Course {
     /// The reason why the run does not start, or does not end.
     pub fn wait(&self, now: UnixMs) -> Option<String> {
         match (self.doubt().filter(|(since, _)| now >= *since), &self.state) {
-            (Some((_, why)), _) => Some(why),
+            (Some((since, why)), _) => Some(format!("{why}. Without news, it counts as lost at {}", since + ms(self.limits.lost_after_s))),
             (None, State::Pending(why) | State::Hopeless(why)) => Some(why.clone()),
             (None, _) => None,
         }
@@ -192,7 +213,7 @@ impl Course {
     }
 
     pub fn is_over(&self, now: UnixMs) -> bool {
-        let wait_ms = if mutation::is(Mutation::EndsWithoutProof) { 0 } else { ms(self.limits.lost_after_s) };
+        let wait_ms = if self.is_given_up || mutation::is(Mutation::EndsWithoutProof) { 0 } else { ms(self.limits.lost_after_s) };
         self.has_proof() || self.doubt().is_some_and(|(since, _)| now >= since + wait_ms)
     }
 
@@ -218,7 +239,11 @@ impl Course {
         let at = (started_at + exited.finished_at.since(exited.started_at).max(0)).min(now);
         // The back end was silent, so the worker did not see that the command had ended in time.
         let was_in_time = !self.has_sigterm && self.limits.timeout_s.is_some_and(|timeout_s| at.since(started_at) < ms(timeout_s));
-        let cause = cause.filter(|cause| !(was_in_time && *cause == Cause::Ending(Ending::TimedOut)));
+        let cause = cause.filter(|cause| match cause {
+            Cause::Ending(Ending::TimedOut) if was_in_time => false,
+            Cause::Ending(_) => self.disturbances > 0,
+            Cause::NoStart(_) | Cause::Restarted => true,
+        });
         let end = match (cause, exited.interruption.clone()) {
             (Some(Cause::Ending(why)), _) => ContainerEnd::stopped(at, why),
             (Some(Cause::NoStart(why)), _) => ContainerEnd::failed(at, format!("{why}. Then it started, and was stopped")),

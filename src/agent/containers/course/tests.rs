@@ -1,3 +1,5 @@
+//! The decisions about a container, in the orders of events that a real back end rarely shows.
+
 use super::*;
 
 const RUNNING: State = State::Running { since: UnixMs(0) };
@@ -82,4 +84,19 @@ fn a_container_that_somebody_restarts_is_killed_and_fails() {
     course.see(at(8), State::Running { since: at(7) });
     assert_eq!(course.decide(at(8), None), Some(Call::Kill));
     assert!(exit_with_0(&mut course, 9, None).error.is_some_and(|error| error.contains("restarted")));
+}
+
+#[test]
+fn a_command_that_has_ended_before_the_signal_keeps_its_result() {
+    let mut course = course(RUNNING);
+    assert_eq!(course.decide(at(5), Some(Stop { why: Ending::Drained, grace_ms: 1000 })), Some(Call::Terminate));
+    course.refused();
+    assert_eq!(exit_with_0(&mut course, 5, None).ending, None);
+}
+
+#[test]
+fn a_run_that_the_ledger_has_closed_waits_for_no_proof() {
+    let mut course = course(State::Unknown("gone".into()));
+    course.decide(at(1), Some(Stop { why: Ending::GivenUp, grace_ms: 0 }));
+    assert!(course.is_over(at(1)));
 }

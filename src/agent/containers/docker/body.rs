@@ -3,7 +3,7 @@
 use bollard::models::{self, ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, MountBindOptions, MountType};
 use rustix::process::geteuid;
 
-use crate::containers::plan::{JOB_LABEL, Plan};
+use crate::containers::plan::{ContainerPlan, JOB_LABEL};
 use chrono_flow_model::containers::{Backend, ContainerRules, Mount};
 
 use super::socket::Abilities;
@@ -11,7 +11,7 @@ use super::socket::Abilities;
 const CPU_PERIOD_US: i64 = 100_000;
 
 /// The error names a field that the daemon can't honour.
-pub fn of(plan: &Plan, rules: &ContainerRules, abilities: &Abilities) -> Result<ContainerCreateBody, String> {
+pub fn of(plan: &ContainerPlan, rules: &ContainerRules, abilities: &Abilities) -> Result<ContainerCreateBody, String> {
     let job = &plan.launch.spec;
     let title = rules.backend.title();
     for (field, is_lacking) in [
@@ -49,7 +49,7 @@ pub fn of(plan: &Plan, rules: &ContainerRules, abilities: &Abilities) -> Result<
     })
 }
 
-fn host_config(plan: &Plan, rules: &ContainerRules) -> Result<HostConfig, String> {
+fn host_config(plan: &ContainerPlan, rules: &ContainerRules) -> Result<HostConfig, String> {
     let job = &plan.launch.spec;
     let memory = job.memory_max_bytes.map(u64::cast_signed);
     Ok(HostConfig {

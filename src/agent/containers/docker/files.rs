@@ -1,10 +1,10 @@
-//! The files of a run, as the archives that the API copies. A mount would not work for a worker that is in a container itself. Pure.
+//! The files of a run, as the archives that the API copies. A mount would not work for a worker that is in a container itself.
 
 use std::io::{self, Read};
 
 use tar::{Archive, Builder, EntryType, Header};
 
-use crate::containers::plan::{Plan, values_path};
+use crate::containers::plan::{ContainerPlan, values_path};
 use chrono_flow_model::containers::OWN_DIR;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
 
@@ -12,7 +12,7 @@ use chrono_flow_model::limits::VALUES_BYTES_MAX;
 pub const VALUES_ARCHIVE_BYTES_MAX: usize = 8 * VALUES_BYTES_MAX;
 
 /// They are open to all users, because only the daemon knows the user of the image.
-pub fn of(plan: &Plan) -> io::Result<Vec<u8>> {
+pub fn of(plan: &ContainerPlan) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |kind, mode, path: &str, text: &str| {
         let mut header = Header::new_ustar();

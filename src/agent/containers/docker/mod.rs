@@ -28,7 +28,7 @@ use chrono_flow_model::{Stream, failpoint};
 use chrono_flow_platform::os::clock;
 
 use super::host;
-use super::plan::{Account, OWNER_LABEL, Place, Plan};
+use super::plan::{Account, ContainerPlan, OWNER_LABEL, Place};
 use super::service::{Entries, Entry, Fault, Progress, Service, State, found};
 use socket::Socket;
 
@@ -46,7 +46,7 @@ impl Docker {
         Docker { socket: Socket::new(socket, rules.backend), rules, users }
     }
 
-    fn check_mounts(&self, plan: &Plan, user: &User) -> Result<(), String> {
+    fn check_mounts(&self, plan: &ContainerPlan, user: &User) -> Result<(), String> {
         let run_as = Vec::from_iter(self.users.all().cloned());
         let is_mounted = |dir: &Path| self.rules.mounts.iter().any(|(_, mount)| !mount.is_read_only && dir.starts_with(&mount.path));
         // Without `--run-as`, there are no commands, and jobs reach this machine only through their mounts.
@@ -71,7 +71,7 @@ impl Docker {
 
 #[async_trait]
 impl Service for Docker {
-    fn complete(&self, plan: &mut Plan) -> Result<(), String> {
+    fn complete(&self, plan: &mut ContainerPlan) -> Result<(), String> {
         let of_folder = self.users.of_job(&plan.launch.spec)?;
         if plan.container.mounts.is_empty() && plan.launch.spec.user.is_none() {
             return Ok(());
@@ -86,7 +86,7 @@ impl Service for Docker {
         Ok(())
     }
 
-    async fn prepare(&self, plan: &Plan, progress: &Progress) -> Result<(), Fault> {
+    async fn prepare(&self, plan: &ContainerPlan, progress: &Progress) -> Result<(), Fault> {
         let daemon = self.socket.connect().await?;
         let body = body::of(plan, &self.rules, &daemon.abilities).map_err(Fault::Refused)?;
         pull::provide(&self.socket, plan, progress).await?;
@@ -114,7 +114,7 @@ impl Service for Docker {
         self.socket.make(daemon.api.upload_to_container(name, Some(options), bollard::body_full(archive.into()))).await
     }
 
-    async fn start(&self, plan: &Plan) -> Result<(), Fault> {
+    async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault> {
         let daemon = self.socket.connect().await.map_err(|fault| Fault::Busy(fault.to_string()))?;
         let fault = match self.socket.make(daemon.api.start_container(&plan.place.name, None)).await {
             Err(fault @ (Fault::Refused(_) | Fault::Missing(_))) => fault,

@@ -7,7 +7,7 @@ use bollard::models::ProgressDetail;
 use bollard::query_parameters::{CreateImageOptions, InspectImageOptions};
 use futures::StreamExt;
 
-use crate::containers::plan::Plan;
+use crate::containers::plan::ContainerPlan;
 use crate::containers::registry::{self, PullFailure};
 use crate::containers::service::{Fault, Progress, found};
 use chrono_flow_model::Pull;
@@ -15,7 +15,7 @@ use chrono_flow_model::containers::Image;
 
 use super::socket::Socket;
 
-pub async fn provide(socket: &Socket, plan: &Plan, progress: &Progress) -> Result<(), Fault> {
+pub async fn provide(socket: &Socket, plan: &ContainerPlan, progress: &Progress) -> Result<(), Fault> {
     let image = plan.image.to_string();
     let cached = found(socket.ask(socket.connect().await?.api.inspect_image(&image, None::<InspectImageOptions>)).await)?;
     // Podman finds an image by its digest alone, whatever name stands before it.
@@ -38,7 +38,7 @@ pub async fn provide(socket: &Socket, plan: &Plan, progress: &Progress) -> Resul
     }
 }
 
-async fn pull(socket: &Socket, plan: &Plan, progress: &Progress) -> Result<(), Fault> {
+async fn pull(socket: &Socket, plan: &ContainerPlan, progress: &Progress) -> Result<(), Fault> {
     let pulling = format!("pulling the image `{}`", plan.image);
     progress.send_replace(pulling.clone());
     let options =

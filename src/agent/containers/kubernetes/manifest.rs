@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use crate::containers::plan::{FIRST_LINE, JOB_LABEL, Plan, Variable, values_path};
+use crate::containers::plan::{ContainerPlan, FIRST_LINE, JOB_LABEL, Variable, values_path};
 use crate::containers::registry;
 use chrono_flow_model::Pull;
 
@@ -21,7 +21,7 @@ fn is_in_secret(variable: &Variable) -> bool {
     variable.is_secret || variable.name == GATE_VARIABLE
 }
 
-pub fn secret(plan: &Plan) -> Value {
+pub fn secret(plan: &ContainerPlan) -> Value {
     let mut secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": plan.place.name, "labels": plan.labels()}});
     for variable in plan.env.iter().filter(|variable| is_in_secret(variable)) {
         secret["stringData"][format!("{VARIABLE_KEY}{}", variable.name)] = json!(variable.value);
@@ -45,7 +45,7 @@ pub fn variables(secret: &Value) -> BTreeMap<String, String> {
 }
 
 /// Fills in a checked template.
-pub fn pod(mut pod: Value, plan: &Plan, start_s: u64) -> Result<Value, String> {
+pub fn pod(mut pod: Value, plan: &ContainerPlan, start_s: u64) -> Result<Value, String> {
     let job = &plan.launch.spec;
     let name = &plan.place.name;
     let spec = &mut pod["spec"];
@@ -80,7 +80,7 @@ pub fn pod(mut pod: Value, plan: &Plan, start_s: u64) -> Result<Value, String> {
     Ok(pod)
 }
 
-fn fill_container(container: &mut Value, plan: &Plan) -> Result<(), String> {
+fn fill_container(container: &mut Value, plan: &ContainerPlan) -> Result<(), String> {
     let job = &plan.launch.spec;
     if container["name"].is_null() {
         container["name"] = json!("job");
@@ -117,7 +117,7 @@ fn fill_container(container: &mut Value, plan: &Plan) -> Result<(), String> {
 }
 
 /// Those of the job come first, so that the template can refer to them.
-fn env(plan: &Plan, of_template: &Value) -> Result<Value, String> {
+fn env(plan: &ContainerPlan, of_template: &Value) -> Result<Value, String> {
     if let Some(twice) = plan.env.iter().find(|variable| items(of_template).any(|other| other["name"] == variable.name.as_str())) {
         return Err(format!("the job and its Pod template both set the variable `{}`. Remove one of them", twice.name));
     }

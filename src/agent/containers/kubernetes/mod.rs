@@ -26,7 +26,7 @@ use chrono_flow_platform::os::clock::wall_now;
 use chrono_flow_platform::os::files;
 use chrono_flow_platform::os::lock::Locked;
 
-use super::plan::{OWNER_LABEL, Place, Plan};
+use super::plan::{ContainerPlan, OWNER_LABEL, Place};
 use super::service::{ASK_WAIT, Entries, Fault, Progress, Service, State, found};
 use api::Api;
 use status::items;
@@ -88,7 +88,7 @@ impl Kubernetes {
 
 #[async_trait]
 impl Service for Kubernetes {
-    fn complete(&self, plan: &mut Plan) -> Result<(), String> {
+    fn complete(&self, plan: &mut ContainerPlan) -> Result<(), String> {
         self.users.of_job(&plan.launch.spec)?;
         let template = template::find(self.templates_dir.as_deref(), &plan.launch.spec.name, plan.container.template.as_deref())?;
         plan.place.namespace = template["metadata"]["namespace"].as_str().unwrap_or(&self.namespace).to_owned();
@@ -96,7 +96,7 @@ impl Service for Kubernetes {
         Ok(())
     }
 
-    async fn prepare(&self, plan: &Plan, _: &Progress) -> Result<(), Fault> {
+    async fn prepare(&self, plan: &ContainerPlan, _: &Progress) -> Result<(), Fault> {
         failpoint!("container-after-pull");
         let namespace = &plan.place.namespace;
         match self.api.create(&format!("{namespace}/secrets"), &manifest::secret(plan)).await {
@@ -107,7 +107,7 @@ impl Service for Kubernetes {
         Ok(())
     }
 
-    async fn start(&self, plan: &Plan) -> Result<(), Fault> {
+    async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault> {
         self.api.create(&format!("{}/pods", plan.place.namespace), &plan.pod).await.map(drop)
     }
 

@@ -50,10 +50,10 @@ pub fn is_overdue(pod: &Value, now: UnixMs) -> bool {
 /// `last` is the Pod at the moment of its deletion, or null.
 pub fn of_deleted(last: &Value) -> State {
     match of(last, &Value::Null) {
-        _ if last.is_null() => State::Unknown("its Pod was deleted, or never made".into()),
+        _ if last.is_null() => State::Unknown("its Pod is missing, and no node has confirmed the end".into()),
         _ if last["spec"]["nodeName"].is_null() => State::NeverRan("its Pod was deleted before it had a node".into()),
         proof @ (State::Exited(_) | State::NeverRan(_) | State::Killed(_) | State::Removed(_)) => proof,
-        _ => State::Unknown("its Pod was deleted, and its node has not confirmed the end".into()),
+        _ => State::Unknown(format!("its Pod was deleted, and the node `{}` has not confirmed the end", text(&last["spec"]["nodeName"]))),
     }
 }
 
@@ -76,7 +76,7 @@ pub fn of(pod: &Value, events: &Value) -> State {
     } else if !end.is_null() || status["phase"] == "Failed" && own["state"]["running"].is_null() && !is_given_up {
         State::NeverRan(failure(pod))
     } else if is_deleted || is_given_up {
-        State::Terminating("its Pod is being deleted, and its node has not confirmed the end".into())
+        State::Terminating(format!("its Pod is being deleted, and the node `{}` has not confirmed the end", text(&pod["spec"]["nodeName"])))
     } else if let Some(since) = time(&own["state"]["running"]["startedAt"]) {
         State::Running { since }
     } else {

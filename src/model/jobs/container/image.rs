@@ -1,6 +1,6 @@
 //! The name of an image, as the OCI Distribution Specification and Docker read it.
 //!
-//! Rules and back ends use only the full form. So no short name, id or search list of a machine leads to another image than the checked one.
+//! Rules and back ends use only the full form. So no short name, id or search list of a machine leads to an unchecked image.
 
 use std::fmt;
 
