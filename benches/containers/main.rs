@@ -59,7 +59,8 @@ fn compare(sandbox: &Sandbox, rounds: i64) {
     let [ours, theirs] = [Stopwatch::new(), Stopwatch::new()];
     let seconds: Vec<String> = (period_s / 2..60).step_by(period_s as usize).map(|second| second.to_string()).collect();
     let schedule = format!("{} * * * * *", seconds.join(","));
-    api.create(json!({"name": "ours", "schedule": schedule, "starts_at": instant(first_ms), "container": {"image": BUSYBOX}, "exec": ours.command}));
+    api.create(json!({"name": "ours", "schedule": schedule, "starts_at": instant(first_ms),
+            "container": {"image": BUSYBOX}, "exec": ours.command}));
     if is_kubernetes {
         wait_until_ms(first_ms - period_ms + 1_000);
         let options = format!("-n bench --schedule '* * * * *' --restart Never --image {BUSYBOX}");
