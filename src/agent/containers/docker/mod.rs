@@ -21,6 +21,7 @@ use bollard::query_parameters::{
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use rustix::process::geteuid;
+use tokio::sync::Semaphore;
 
 use crate::users::{User, Users};
 use chrono_flow_model::containers::{Backend, ContainerRules, Mount, OWN_DIR};
@@ -34,16 +35,19 @@ use socket::Socket;
 
 /// The times in the log of Podman have whole seconds.
 const WRITTEN_AFTER_MS: i64 = 1_500;
+/// With more at once, a busy daemon answers too late, and the repeated calls keep it busy.
+const CREATIONS_MAX: usize = 4;
 
 pub struct Docker {
     socket: Socket,
     rules: ContainerRules,
     users: Users,
+    creations: Semaphore,
 }
 
 impl Docker {
     pub fn new(socket: &Path, rules: ContainerRules, users: Users) -> Docker {
-        Docker { socket: Socket::new(socket, rules.backend), rules, users }
+        Docker { socket: Socket::new(socket, rules.backend), rules, users, creations: Semaphore::new(CREATIONS_MAX) }
     }
 
     fn check_mounts(&self, plan: &ContainerPlan, user: &User) -> Result<(), String> {
@@ -92,6 +96,7 @@ impl Service for Docker {
         pull::provide(&self.socket, plan, progress).await?;
         failpoint!("container-after-pull");
         progress.send_replace("creating its container".into());
+        let _turn = self.creations.acquire().await;
         let name = &plan.place.name;
         let options = CreateContainerOptions { name: Some(name.clone()), ..Default::default() };
         if let Err(fault) = self.socket.make(daemon.api.create_container(Some(options), body)).await {
