@@ -1,5 +1,6 @@
 //! Tests of the run table with a simulated clock.
 
+mod containers;
 mod frozen;
 mod hanging;
 mod remains;
@@ -81,12 +82,16 @@ fn transcript(runs: &mut Runs) -> String {
             Record::RecordedUpTo { index } => format!("journal recorded {index}"),
             Record::Secrets { run, .. } => format!("journal secrets {}", n(run)),
             Record::Values { run, .. } => format!("journal values {}", n(run)),
+            Record::Image { run, .. } => format!("journal image {}", n(run)),
             Record::NotWhole => "journal not whole".into(),
         },
         Action::Spawn { token, launch, .. } => format!("spawn {} as #{token}", n(&launch.run)),
         Action::Stop { token, grace_ms, why } => format!("stop #{token} grace {grace_ms} {why:?}"),
         Action::ReportHang { token, .. } => format!("#{token} hangs"),
         Action::ReportStuck { launch, why, .. } => format!("{} is stuck: {why}", n(&launch.run)),
+        Action::Prepare { launch, .. } => format!("prepare {}", n(&launch.run)),
+        Action::Unprepare { run } => format!("unprepare {}", n(run)),
+        Action::ReportWait { run, why, .. } => format!("{} waits: {why}", n(run)),
         Action::GiveUp { token } => format!("give up #{token}"),
         Action::DiscardOutput { token } => format!("discard #{token}"),
         Action::CloseOutput { token } => format!("close #{token}"),
@@ -461,6 +466,7 @@ fn the_journal_can_rebuild_each_phase() {
             Record::Revoked { .. } => "revoked",
             Record::Secrets { .. } => "secrets",
             Record::Values { .. } => "values",
+            Record::Image { .. } => "image",
             Record::Session { .. } | Record::NotStarted { .. } | Record::RecordedUpTo { .. } | Record::NotWhole => "other",
         };
         runs.records_of(run(n)).into_iter().map(name).collect()

@@ -51,8 +51,7 @@ async fn serve(config: WorkerConfig, extras: Extras, guardian: Waiting) -> Resul
         joined = Network::join(&config) => joined?,
         _ = signals.next() => return Ok(()),
     };
-    let agent =
-        Agent::start_with_extras(guardian, network.agent_config.clone(), extras, network.controllers(), network.to_controllers());
+    let agent = Agent::start_with_extras(guardian, network.agent_config.clone(), extras, network.controllers(), network.to_controllers());
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     log::info!(
         "chrono-flow {}: worker {} with {} slots connects to {}; data in {}",

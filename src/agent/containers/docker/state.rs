@@ -28,7 +28,8 @@ pub fn watch<'a>(socket: &'a Socket, name: &'a str) -> BoxStream<'a, State> {
         match last {
             None => {}
             Some(State::Running { .. }) => {
-                if tokio::join!(timeout(LOOK_EVERY, &mut exiting), sleep(LOOK_PAUSE_MIN)).0.is_ok() {
+                let (answer, ()) = tokio::join!(timeout(LOOK_EVERY, &mut exiting), sleep(LOOK_PAUSE_MIN));
+                if answer.is_ok() {
                     exiting = Box::pin(exit());
                 }
             }
