@@ -17,6 +17,8 @@ use crate::suite::scenario::{Scenario, Shared};
 use crate::suite::{faults, images, jobs, pods, rules, stops};
 
 const SCENARIOS_AT_ONCE: usize = 10;
+/// The calls of Podman wait for one lock, so more scenarios only make them time out.
+const SCENARIOS_AT_ONCE_ON_PODMAN: usize = 4;
 
 type Case = (String, Box<dyn Fn(&mut Scenario) + Send>);
 
@@ -55,7 +57,6 @@ fn cases_of(backend: Backend) -> Vec<Case> {
             rules::only_a_template_of_the_folder_gives_an_account_or_a_volume,
         ],
         Backend::Docker | Backend::Podman => cases![
-            images::the_container_is_ready_before_it_is_due,
             faults::a_container_that_somebody_else_ends_is_no_success,
             rules::a_job_gets_only_the_allowed_mounts,
             rules::a_job_gets_only_the_allowed_networks,
@@ -96,6 +97,9 @@ fn run(sandbox: &Sandbox) {
     let namespace = &format!("suite-{}", now_ms());
     let shared = Shared { sandbox, address: server.address(), dir: place.as_ref(), namespace, worker_env: sandbox.worker_env(namespace) };
     let mut results = side_by_side(&shared, "team", cases_of(sandbox.backend));
+    if sandbox.backend != Backend::Kubernetes {
+        results.extend(side_by_side(&shared, "calm", cases![images::the_container_is_ready_before_it_is_due]));
+    }
     results.extend(side_by_side(&shared, "alone", cases![faults::a_frozen_back_end_proves_nothing]));
     assert!(!server.log().iter().any(|line| line.contains("panicked")));
     // Otherwise a failure would print its long log.
@@ -112,8 +116,9 @@ fn side_by_side(shared: &Shared, prefix: &str, cases: Vec<Case>) -> Vec<Result<(
         let cases = std::iter::from_fn(|| queue.lock().unwrap().next());
         cases.map(|(number, case)| run_one(Scenario::new(shared, format!("{prefix}-{number}")), case)).collect()
     };
+    let at_once = if shared.sandbox.backend == Backend::Podman { SCENARIOS_AT_ONCE_ON_PODMAN } else { SCENARIOS_AT_ONCE };
     std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..SCENARIOS_AT_ONCE).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..at_once).map(|_| scope.spawn(work)).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     })
 }

@@ -73,16 +73,19 @@ pub fn a_slow_pull_shows_its_progress_and_is_limited(s: &mut Scenario) {
     s.cancel(&patient);
     s.wait(&patient, "a pull can be cancelled", |shown| shown["reason"] == "requested");
 
+    // A worker that stops gives the run back, or leaves its Pod to the next one.
+    let limited = s.run(&job);
+    s.wait_error(&limited, "pulling the image");
     s.worker.stop();
     s.start(&[("--container-start-s", "5")]);
-    s.fails(&s.run(&job), "did not start within");
+    s.fails(&limited, "did not start within");
 }
 
 /// On a busy machine, only a later run may be ready in time.
 pub fn the_container_is_ready_before_it_is_due(s: &mut Scenario) {
     s.start(&[]);
     let container = json!({"image": format!("127.0.0.1:5001/{}", s.push("public", BUSYBOX_ROOT, "")), "pull": "always"});
-    let job = s.job("ahead", json!({"schedule": "*/6 * * * * *", "container": container, "exec": ["date", "+%s"]}));
+    let job = s.job("ahead", json!({"schedule": "*/6 * * * * *", "overlap": "skip", "container": container, "exec": ["date", "+%s"]}));
     let is_ahead = |id: &str, due_ms| s.objects(id).iter().any(|container| container["Created"].as_i64().unwrap() * 1000 < due_ms);
     let run = until("a container is created ahead", || s.api.open_runs_of(&job).into_iter().find(|run| is_ahead(&run.id, run.at_ms))).id;
     let started_s: i64 = s.prints(&run).trim().parse().unwrap();

@@ -27,6 +27,7 @@ pub fn one_file_runs_unchanged(s: &mut Scenario) {
     // Only the kubelet rotates logs here.
     assert!(s.is_kubernetes() || !output.contains(GAP));
     assert_eq!(s.show(&second)["output_truncated"], output.contains(GAP));
+    assert_eq!(s.show(&second)["output_bytes"], output.len());
     check_whole_or_marked(&output);
 }
 

@@ -70,7 +70,8 @@ pub fn a_job_gets_only_the_allowed_mounts(s: &mut Scenario) {
     // Everybody can write to /tmp.
     let top = format!("/run/{}", s.namespace);
     s.sandbox.sh(&format!(
-        "mkdir -p {top}/{{in,out/below,out-2,private}}; cd {top}; echo hello >in/file; ln -s ../private in/link; chown -R nobody out in/file"
+        "mkdir -p {top}/{{in,out/below,out-2,private}}; cd {top}
+        echo hello >in/file; ln -s ../private in/link; chown -R nobody out in/file"
     ));
     separate_users(s);
     let rules = format!("{0}/a={top}/in:ro,{0}/a={top}/out", s.folder);
