@@ -121,7 +121,7 @@ caught! {
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
     c8_obeys_old_connection ObeysOldConnection by RunStartsOnce | ProofIsTrue within 8 with StallsAConnection;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
-    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (30 to 45) with IsolatesWorker;
+    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (38 to 53) with IsolatesWorker;
     d3_gives_up_kept_run GivesUpKeptRun by KeptRunAwaited within 12 with KeepsRuns;
     e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;
     e1_forgets_lost_records ForgetsLostRecords by ProofIsTrue within 16 with RebootsTwice;
@@ -137,7 +137,7 @@ caught! {
     f1_unguarded_row UnguardedRow by HistoryRecorded within 6 with RecorderStalls;
     f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
     f2_recorded_beyond RecordedBeyond by ResultKept | HistoryRecorded within 6;
-    f6_position_not_compared PositionNotCompared by JobsRecorded within (16 to 40) with RestoresStore;
+    f6_position_not_compared PositionNotCompared by JobsRecorded within (40 to 64) with RestoresStore;
     f8_set_not_sealed SetNotSealed by SettingsKept within 3 in restoring;
     g1_wiped_voter_votes WipedVoterVotes by SameLog within 12 with WipesController;
     h2_clock_not_compared ClockNotCompared by WrongClockNoticed within 12 with ControllersClock;
