@@ -11,7 +11,8 @@ fn workers_and_members_are_listed() {
     let server = TestServer::start();
     let worker = json!({"id": "worker-1", "address": "127.0.0.1:50051", "labels": {}, "folders": [], "slots": 64,
         "running": 1, "staged": 2, "state": "ready", "trouble": null, "lease_expires_at": "2026-09-21T14:13:35Z",
-        "version": null, "git_commit": null, "invited": false, "stay": "expiring", "refusal": null});
+        "version": null, "git_commit": null, "invited": false, "stay": "expiring", "refusal": null,
+        "containers": null, "only_containers": false});
     assert_eq!(server.get("/workers").json(), json!([worker]));
     let cluster = json!({"cluster_id": "00000000-0000-0000-0000-000000000007", "leader": 1, "term": 2, "commit": 9, "applied": 9,
         "level": 2, "members": [{"id": 1, "address": "127.0.0.1:12000", "role": "leader", "reachable": true, "applied": 9, "level": 2,
