@@ -49,6 +49,9 @@ fn cases_of(backend: Backend) -> Vec<Case> {
     let mut cases = match backend {
         Backend::Kubernetes => cases![
             pods::a_vanished_pod_keeps_its_place_until_it_is_lost,
+            pods::an_evicted_pod_fails,
+            pods::a_failed_init_container_is_quoted,
+            pods::a_pod_that_waits_for_a_volume_can_be_cancelled,
             pods::a_deleted_pod_fails_even_if_it_exits_with_0,
             pods::a_pending_pod_says_why_and_is_given_up,
             pods::output_that_was_rotated_away_is_marked,
@@ -59,6 +62,7 @@ fn cases_of(backend: Backend) -> Vec<Case> {
         Backend::Docker | Backend::Podman => cases![
             faults::a_container_that_somebody_else_ends_is_no_success,
             rules::a_job_gets_only_the_allowed_mounts,
+            faults::a_container_that_is_pruned_before_its_turn_is_made_again,
             rules::a_job_gets_only_the_allowed_networks,
         ],
     };

@@ -180,3 +180,18 @@ impl Drop for Frozen<'_> {
         self.sandbox.sh(&format!("kill -CONT {}", self.pid));
     }
 }
+
+pub fn a_container_that_is_pruned_before_its_turn_is_made_again(s: &mut Scenario) {
+    s.start(&[("--slots", "1")]);
+    let job = s.job("long", json!({"command": s.witness.hold()}));
+    let first = s.run(&job);
+    s.wait_running(&first);
+    let second = s.run(&job);
+    let name = until("it is created", || s.objects(&second).first().map(|container| name_of(container).to_owned()));
+    until("it has its files", || s.sandbox.try_sh(&format!("{} cp {name}:/.chrono-flow/values -", s.sandbox.name()), "").ok());
+    s.admin(&format!("rm {name}"));
+    s.witness.release(&first);
+    s.wait_running(&second);
+    s.witness.release(&second);
+    s.ends(&second, "succeeded");
+}

@@ -103,3 +103,27 @@ pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     let output = s.output(&run);
     assert!(output.starts_with("first\n") && output.contains("output may be missing"), "{output:.200}");
 }
+
+pub fn an_evicted_pod_fails(s: &mut Scenario) {
+    s.set_template(&s.folder, "default", json!({"containers": [{"resources": {"limits": {"ephemeral-storage": "1Mi"}}}]}));
+    s.start(&[]);
+    s.fails(&s.run_new("greedy", json!({"command": format!("head -c 5000000 /dev/zero >/tmp/large; {}", s.witness.hold())})), "Evicted");
+}
+
+pub fn a_failed_init_container_is_quoted(s: &mut Scenario) {
+    let init = json!({"name": "setup", "image": BUSYBOX, "command": ["sh", "-c", "echo no vault >/dev/termination-log; exit 3"]});
+    s.set_template(&s.folder, "default", json!({"initContainers": [init]}));
+    s.start(&[]);
+    s.fails(&s.run_new("main", json!({"command": "true"})), "no vault");
+}
+
+pub fn a_pod_that_waits_for_a_volume_can_be_cancelled(s: &mut Scenario) {
+    let container = json!({"volumeMounts": [{"name": "keys", "mountPath": "/keys"}]});
+    let volume = json!({"name": "keys", "secret": {"secretName": "forgotten"}});
+    s.set_template(&s.folder, "default", json!({"containers": [container], "volumes": [volume]}));
+    s.start(&[]);
+    let run = s.run_new("main", json!({"command": "true"}));
+    s.wait_error(&run, "forgotten");
+    s.cancel(&run);
+    s.ends(&run, "cancelled");
+}

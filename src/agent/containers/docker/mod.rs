@@ -116,7 +116,8 @@ impl Service for Docker {
         }
         let archive = files::of(plan).map_err(|error| Fault::Refused(format!("can't pack the files of the run: {error}")))?;
         let options = UploadToContainerOptions { path: "/".into(), ..Default::default() };
-        self.socket.make(daemon.api.upload_to_container(name, Some(options), bollard::body_full(archive.into()))).await
+        let uploaded = self.socket.make(daemon.api.upload_to_container(name, Some(options), bollard::body_full(archive.into()))).await;
+        found(uploaded)?.ok_or_else(|| Fault::Busy("somebody has removed its container before the start".into()))
     }
 
     async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault> {

@@ -1,4 +1,4 @@
-//! A client for the API server, with the service account of a Pod. The crate `kube` would cost too much build time (docs/figures.md).
+//! A client for the API server, with the service account of a Pod.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
