@@ -85,6 +85,10 @@ impl Cluster {
         let mut cluster = Cluster::prepare(options);
         cluster.start_all();
         cluster.wait_ready();
+        // The controllers know a session before its worker does. Stopped in between, it has neither stored its cluster nor said goodbye.
+        for (name, node) in &cluster.workers {
+            eventually(&format!("{name} knows its session"), || node.log().iter().any(|line| line.contains(" has session ")).then_some(()));
+        }
         cluster
     }
 
