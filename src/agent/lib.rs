@@ -319,6 +319,8 @@ impl Life {
     fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, Driver)>) {
         let Life { guardian, config, extras, accounts, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
+            let entered = runtime.enter();
             let owner = Owner { data_dir: data_dir.id, boot: journal::boot_id()? };
             let notes = Notes::of(&data_dir.path);
             let left = notes.read(accounts.containers.as_ref().map(|rules| rules.backend))?;
@@ -346,8 +348,6 @@ impl Life {
             let original = open_files::limit();
             let raised = open_files::raise_limit();
             runs.spare_slots(open_files::spared_max(if keep_ms > 0 { original } else { raised }, config.slots).min(extras.requests_max));
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
-            let entered = runtime.enter();
             let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;
             inherited.retain(|_| !replay.is_of_other_boot); // Files with results are not synced.
             let restored: Vec<_> = inherited.iter().map(|run| past.take_over(run.kept.run, &run.kept.job, &mut runs)).collect();

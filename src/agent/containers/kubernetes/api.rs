@@ -1,27 +1,37 @@
-//! A client for the API server, with the service account of a Pod.
+//! The connection to the API server, with the service account of a Pod, and the meaning of its errors.
+//!
+//! Objects stay JSON. A typed Pod would silently drop the fields of a template that are misspelt, or newer than this program.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bytes::{Bytes, BytesMut};
-use hyper::Method;
+use futures::stream::BoxStream;
+use futures::{AsyncBufRead, StreamExt};
+use hyper::header::AUTHORIZATION;
+use hyper_util::client::legacy;
+use kube::api::{PostParams, WatchEvent};
+use kube::core::{Request, Status, request};
+use kube::{Client, Config, Error};
 use serde_json::Value;
 
 use crate::containers::service::{ASK_WAIT, Fault, MAKE_WAIT};
-use chrono_flow_platform::net::{Cause, Client, Dialer, Failure, Proxies, Request, Response};
 use chrono_flow_platform::os::files;
 use chrono_flow_platform::tls;
 
 /// Shorter than the timeouts of calls, so that a server which never got a request is known as such.
 const CONNECT_WAIT: Duration = Duration::from_secs(8);
-pub const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
-const ONLY_METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
-/// All paths begin with the namespace, as in `default/pods`.
+type Call = Result<hyper::Request<Vec<u8>>, request::Error>;
+pub type Changes = BoxStream<'static, Result<WatchEvent<Value>, Fault>>;
+
+/// Makes the calls for the objects of one kind, such as `pods`.
+pub fn objects(namespace: &str, kind: &str) -> Request {
+    Request::new(format!("/api/v1/namespaces/{namespace}/{kind}"))
+}
+
 pub struct Api {
     client: Client,
-    url: String,
     token_file: PathBuf,
 }
 
@@ -30,72 +40,52 @@ impl Api {
         let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set. Kubernetes sets it in each Pod"));
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let url = format!("https://{host}:{}/api/v1/namespaces", variable("KUBERNETES_SERVICE_PORT")?);
-        let trust = tls::trusting_file(&service_account_dir.join("ca.crt"));
-        let trust = trust.context("there is no service account. Set automountServiceAccountToken, or --service-account-dir")?;
-        let dialer = Dialer::new(CONNECT_WAIT).with_proxies(Proxies::of(std::iter::empty()));
-        let client = Client::new(dialer.with_tls(trust, "put it into `ca.crt` of --service-account-dir"));
-        Ok(Api { client, url, token_file: service_account_dir.join("token") })
+        let url = format!("https://{host}:{}", variable("KUBERNETES_SERVICE_PORT")?);
+        let authority = service_account_dir.join("ca.crt");
+        tls::trusting_file(&authority)
+            .context("there is no service account. Set automountServiceAccountToken, or --service-account-dir")?;
+        let mut config = Config::new(url.parse().with_context(|| format!("KUBERNETES_SERVICE_HOST and its port give the address {url}"))?);
+        // Only the file counts, which kube reads again as it changes. Without a list, kube would need the certificates of the system.
+        config.root_cert = Some(Vec::new());
+        config.root_cert_file = Some(authority);
+        config.connect_timeout = Some(CONNECT_WAIT);
+        // kube would repeat the creation of a Pod after the status 504, when it may have worked (PROTOCOL E8).
+        config.default_retry = false;
+        Ok(Api { client: Client::try_from(config)?, token_file: service_account_dir.join("token") })
     }
 
-    pub async fn get(&self, path: &str) -> Result<Value, Fault> {
-        self.call(ASK_WAIT, self.request(Method::GET, path, None)?).await
+    pub async fn ask(&self, call: Call) -> Result<Value, Fault> {
+        self.answer(ASK_WAIT, call).await
     }
 
-    /// A list whose items have only `metadata`.
-    pub async fn list_names(&self, path: &str) -> Result<Value, Fault> {
-        self.call(ASK_WAIT, self.request(Method::GET, path, None)?.header("accept", ONLY_METADATA).map_err(failed)?).await
+    /// The server refuses fields that it does not know. kube has no parameter for that.
+    pub async fn create(&self, objects: Request, object: &Value) -> Result<Value, Fault> {
+        let mut request = objects.create(&PostParams::default(), object.to_string().into()).map_err(invalid)?;
+        *request.uri_mut() = format!("{}?fieldValidation=Strict", objects.url_path).parse().map_err(invalid)?;
+        self.answer(MAKE_WAIT, Ok(request)).await
     }
 
-    /// The server refuses fields that it does not know.
-    pub async fn create(&self, path: &str, object: &Value) -> Result<Value, Fault> {
-        self.call(MAKE_WAIT, self.request(Method::POST, &format!("{path}?fieldValidation=Strict"), Some(object))?).await
-    }
-
-    pub async fn patch(&self, path: &str, patch: &Value) -> Result<Value, Fault> {
-        self.call(ASK_WAIT, self.request(Method::PATCH, path, Some(patch))?).await
-    }
-
-    pub async fn delete(&self, path: &str, options: Option<&Value>) -> Result<Value, Fault> {
-        self.call(ASK_WAIT, self.request(Method::DELETE, path, options)?).await
+    pub async fn watch(&self, call: Call) -> Result<Changes, Fault> {
+        let opening = async { self.client.request_events(self.with_token(call)?).await.map_err(fault) };
+        Ok(within(ASK_WAIT, opening).await?.map(|change| change.map_err(fault)).boxed())
     }
 
     /// It has no timeout.
-    pub async fn lines(&self, path: &str) -> Result<Lines, Fault> {
-        Ok(Lines { response: self.send(self.request(Method::GET, path, None)?).await?, rest: BytesMut::new() })
+    pub async fn stream(&self, call: Call) -> Result<impl AsyncBufRead + use<>, Fault> {
+        self.client.request_stream(self.with_token(call)?).await.map_err(fault)
     }
 
-    fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Request, Fault> {
-        // The kubelet replaces the token about once an hour.
-        let token =
-            files::word(&self.token_file).map_err(|error| Fault::Busy(format!("can't read {}: {error}", self.token_file.display())))?;
-        let kind = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
-        let request = Request::new(method, &format!("{}/{path}", self.url));
-        let request = request.and_then(|request| request.header("authorization", &format!("Bearer {token}"))?.header("content-type", kind));
-        Ok(request.map_err(failed)?.body(body.map(Value::to_string).unwrap_or_default()))
+    async fn answer(&self, wait: Duration, call: Call) -> Result<Value, Fault> {
+        within(wait, async { self.client.request(self.with_token(call)?).await.map_err(fault) }).await
     }
 
-    async fn call(&self, wait: Duration, request: Request) -> Result<Value, Fault> {
-        within(wait, async { json(&self.send(request).await?.bytes(BODY_BYTES_MAX).await.map_err(failed)?) }).await
-    }
-
-    async fn send(&self, request: Request) -> Result<Response, Fault> {
-        let mut response = self.client.send(request).await.map_err(failed)?;
-        if response.status.is_success() {
-            return Ok(response);
-        }
-        let status = json(response.beginning(64 * 1024).await.as_bytes()).unwrap_or_default();
-        let message = status["message"].as_str().map_or_else(|| response.status.to_string(), str::to_owned);
-        let text = format!("Kubernetes says: {message}");
-        Err(match response.status.as_u16() {
-            404 => Fault::Missing(text),
-            409 if status["reason"] == "AlreadyExists" => Fault::Exists(text),
-            401 | 409 | 429 => Fault::Busy(text),
-            // Admission comes before the write.
-            403 | 500 if message.contains("exceeded quota") || message.contains("failed calling webhook") => Fault::Busy(text),
-            500.. => Fault::Unanswered(text),
-            _ => Fault::Refused(text),
-        })
+    /// The kubelet replaces the token about once an hour. kube would keep a revoked one for a minute, and refuse a line end in the file.
+    fn with_token(&self, call: Call) -> Result<hyper::Request<Vec<u8>>, Fault> {
+        let unreadable = |error: &dyn std::fmt::Display| Fault::Busy(format!("can't read {}: {error}", self.token_file.display()));
+        let token = files::word(&self.token_file).map_err(|error| unreadable(&error))?;
+        let mut request = call.map_err(invalid)?;
+        request.headers_mut().insert(AUTHORIZATION, format!("Bearer {token}").parse().map_err(|error| unreadable(&error))?);
+        Ok(request)
     }
 }
 
@@ -103,33 +93,37 @@ pub async fn within<T>(wait: Duration, call: impl Future<Output = Result<T, Faul
     tokio::time::timeout(wait, call).await.unwrap_or_else(|_| Err(Fault::Unanswered("Kubernetes does not respond".into())))
 }
 
-pub fn json(bytes: &[u8]) -> Result<Value, Fault> {
-    serde_json::from_slice(bytes).map_err(|error| Fault::Unanswered(format!("Kubernetes gave no valid answer: {error}")))
+fn invalid(error: impl std::fmt::Display) -> Fault {
+    Fault::Refused(format!("can't ask Kubernetes: {error}"))
 }
 
-fn failed(failure: Failure) -> Fault {
-    let text = format!("Kubernetes does not respond: {failure}");
-    if failure.cause == Cause::Lost { Fault::Unanswered(text) } else { Fault::Busy(text) }
-}
-
-/// A response that goes on.
-pub struct Lines {
-    response: Response,
-    rest: BytesMut,
-}
-
-impl Lines {
-    /// The next line with its end. A longer one comes in pieces.
-    pub async fn next(&mut self, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
-        loop {
-            let end = self.rest.iter().take(bytes_max).position(|byte| *byte == b'\n').map(|at| at + 1);
-            if let Some(end) = end.or((self.rest.len() >= bytes_max).then_some(bytes_max)) {
-                return Ok(Some(self.rest.split_to(end).freeze()));
-            }
-            match self.response.chunk().await.map_err(failed)? {
-                Some(chunk) => self.rest.extend_from_slice(&chunk),
-                None => return Ok((!self.rest.is_empty()).then(|| self.rest.split().freeze())),
-            }
+fn fault(error: Error) -> Fault {
+    match &error {
+        Error::Api(status) => refusal(status),
+        Error::SerdeError(_) | Error::FromUtf8(_) => Fault::Unanswered("Kubernetes gave no valid answer".into()),
+        Error::Service(cause) if cause.downcast_ref().is_some_and(legacy::Error::is_connect) => {
+            Fault::Busy(format!("can't connect to Kubernetes: {}", anyhow::Error::new(error).root_cause()))
         }
+        _ => broken(error.into()),
+    }
+}
+
+pub fn broken(error: anyhow::Error) -> Fault {
+    Fault::Unanswered(format!("Kubernetes does not respond: {}", error.root_cause()))
+}
+
+fn refusal(Status { code, reason, message, .. }: &Status) -> Fault {
+    // A proxy may answer with a whole page.
+    let text =
+        if message.is_empty() { format!("Kubernetes answers with the status {code}") } else { format!("Kubernetes says: {message:.2000}") };
+    match code {
+        404 => Fault::Missing(text),
+        409 if reason == "AlreadyExists" => Fault::Exists(text),
+        401 | 409 | 429 => Fault::Busy(text),
+        // Admission comes before the write.
+        403 | 500 if message.contains("exceeded quota") || message.contains("failed calling webhook") => Fault::Busy(text),
+        400..500 => Fault::Refused(text),
+        // kube takes the code from the body, so any other JSON gives 0.
+        _ => Fault::Unanswered(text),
     }
 }

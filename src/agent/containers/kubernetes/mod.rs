@@ -17,6 +17,7 @@ use std::sync::Mutex;
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
+use kube::api::{DeleteParams, GetParams, ListParams, LogParams, Patch, PatchParams, Preconditions};
 use serde_json::{Value, json};
 
 use crate::config::PodConfig;
@@ -28,7 +29,7 @@ use chrono_flow_platform::os::lock::Locked;
 
 use super::plan::{ContainerPlan, OWNER_LABEL, Place};
 use super::service::{ASK_WAIT, Entries, Fault, Progress, Service, State, found};
-use api::Api;
+use api::{Api, objects};
 use status::items;
 
 pub(super) struct Kubernetes {
@@ -39,14 +40,6 @@ pub(super) struct Kubernetes {
     templates_dir: Option<PathBuf>,
     start_s: u64,
     users: Users,
-}
-
-fn pod(place: &Place) -> String {
-    format!("{}/pods/{}", place.namespace, place.name)
-}
-
-fn secret(place: &Place) -> String {
-    format!("{}/secrets/{}", place.namespace, place.name)
 }
 
 impl Kubernetes {
@@ -64,11 +57,20 @@ impl Kubernetes {
         Ok(Kubernetes { api, namespace, other_namespaces: others.into(), templates_dir: config.templates_dir.clone(), start_s, users })
     }
 
+    async fn get(&self, kind: &str, place: &Place) -> Result<Value, Fault> {
+        self.api.ask(objects(&place.namespace, kind).get(&place.name, &GetParams::default())).await
+    }
+
+    async fn delete(&self, kind: &str, place: &Place, preconditions: Option<Preconditions>) -> Result<Value, Fault> {
+        self.api.ask(objects(&place.namespace, kind).delete(&place.name, &DeleteParams { preconditions, ..Default::default() })).await
+    }
+
     async fn list_in(&self, namespace: &str, owner: &str) -> Result<BTreeSet<Place>, Fault> {
         let mut places = BTreeSet::new();
+        // For any version, the server answers from its cache.
+        let owned = ListParams::default().labels(&format!("{OWNER_LABEL}={owner}")).match_any();
         for kind in ["pods", "secrets"] {
-            // With this version, the server answers from its cache.
-            let list = self.api.list_names(&format!("{namespace}/{kind}?labelSelector={OWNER_LABEL}%3D{owner}&resourceVersion=0")).await?;
+            let list = self.api.ask(objects(namespace, kind).list_metadata(&owned)).await?;
             let staying = items(&list["items"]).filter(|item| !status::is_overdue(item, wall_now()));
             let names = staying.filter_map(|item| item["metadata"]["name"].as_str());
             places.extend(names.map(|name| Place { namespace: namespace.into(), name: name.into() }));
@@ -99,7 +101,7 @@ impl Service for Kubernetes {
     async fn prepare(&self, plan: &ContainerPlan, _: &Progress) -> Result<(), Fault> {
         failpoint!("container-after-pull");
         let namespace = &plan.place.namespace;
-        match self.api.create(&format!("{namespace}/secrets"), &manifest::secret(plan)).await {
+        match self.api.create(objects(namespace, "secrets"), &manifest::secret(plan)).await {
             Ok(_) | Err(Fault::Exists(_)) => {}
             Err(fault) => return Err(fault),
         }
@@ -108,7 +110,7 @@ impl Service for Kubernetes {
     }
 
     async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault> {
-        self.api.create(&format!("{}/pods", plan.place.namespace), &plan.pod).await.map(drop)
+        self.api.create(objects(&plan.place.namespace, "pods"), &plan.pod).await.map(drop)
     }
 
     fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State> {
@@ -116,47 +118,53 @@ impl Service for Kubernetes {
     }
 
     async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
-        let object = self.api.get(&pod(place)).await?;
-        let since = since_s.and_then(|since| jiff::Timestamp::from_second(since).ok()).map(|since| format!("&sinceTime={since}"));
-        let query = format!("container={}&timestamps=true&follow={follows}{}", status::own_name(&object), since.unwrap_or_default());
-        Ok(log::entries(self.api.lines(&format!("{}/log?{query}", pod(place))).await?, follows))
+        let wanted = LogParams {
+            container: Some(status::own_name(&self.get("pods", place).await?).to_owned()),
+            follow: follows,
+            since_time: since_s.and_then(|since| jiff::Timestamp::from_second(since).ok()),
+            timestamps: true,
+            ..Default::default()
+        };
+        Ok(log::entries(self.api.stream(objects(&place.namespace, "pods").logs(&place.name, &wanted)).await?, follows))
     }
 
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {
-        Ok(manifest::variables(&self.api.get(&secret(place)).await?))
+        Ok(manifest::variables(&self.get("secrets", place).await?))
     }
 
     /// A deletion would take the log and the exit code with it. The kubelet kills after the grace in the Pod.
     async fn stop(&self, place: &Place, _: bool) -> Result<(), Fault> {
-        self.api.patch(&pod(place), &json!({"spec": {"activeDeadlineSeconds": 1}})).await.map(drop)
+        let deadline = Patch::Merge(json!({"spec": {"activeDeadlineSeconds": 1}}));
+        self.api.ask(objects(&place.namespace, "pods").patch(&place.name, &PatchParams::default(), &deadline)).await.map(drop)
     }
 
     async fn withdraw(&self, place: &Place) -> Result<bool, Fault> {
-        let object = self.api.get(&pod(place)).await?;
+        let object = self.get("pods", place).await?;
         if object["spec"]["nodeName"].is_null() {
-            let unchanged = json!({"preconditions": {"resourceVersion": object["metadata"]["resourceVersion"]}});
-            return self.api.delete(&pod(place), Some(&unchanged)).await.map(|_| true);
+            let unchanged =
+                Preconditions { resource_version: object["metadata"]["resourceVersion"].as_str().map(str::to_owned), uid: None };
+            return self.delete("pods", place, Some(unchanged)).await.map(|_| true);
         }
         self.stop(place, true).await?;
         // Without its Secret, the container can't start. The kubelet has until the next call to hear of that.
-        let was_gone = found(self.api.delete(&secret(place), None).await)?.is_none();
+        let was_gone = found(self.delete("secrets", place, None).await)?.is_none();
         let events = watch::events(&self.api, place).await?;
         // While the kubelet waits for a volume, it ignores the deadline, but not a deletion.
         if status::latest(&events).is_some_and(|event| event["reason"] == "FailedMount" || event["reason"] == "FailedAttachVolume") {
-            self.api.delete(&pod(place), None).await?;
+            self.delete("pods", place, None).await?;
         }
         Ok(was_gone && self.is_held_by_pull(place, &object, &events).await?)
     }
 
     async fn stop_sidecars(&self, place: &Place) -> Result<(), Fault> {
-        let has_sidecars = items(&self.api.get(&pod(place)).await?["spec"]["containers"]).count() > 1;
+        let has_sidecars = items(&self.get("pods", place).await?["spec"]["containers"]).count() > 1;
         if has_sidecars { self.stop(place, true).await } else { Ok(()) }
     }
 
     async fn remove(&self, place: &Place) -> Result<bool, Fault> {
-        found(self.api.delete(&secret(place), None).await)?;
+        found(self.delete("secrets", place, None).await)?;
         let has_ended = |pod: &Value| matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
-        Ok(found(self.api.delete(&pod(place), None).await)?.is_none_or(|pod| has_ended(&pod) || status::is_overdue(&pod, wall_now())))
+        Ok(found(self.delete("pods", place, None).await)?.is_none_or(|pod| has_ended(&pod) || status::is_overdue(&pod, wall_now())))
     }
 
     async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {

@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use kube::api::{ListParams, WatchEvent, WatchParams};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::containers::plan::Place;
-use crate::containers::service::{AGAIN, ASK_WAIT, Fault, State};
+use crate::containers::service::{AGAIN, Fault, State};
 
-use super::api::{self, Api, BODY_BYTES_MAX, Lines};
+use super::api::{self, Api, Changes, objects};
 use super::status;
 
 /// The server ends each watch after this time. So a silent server is noticed.
-const WATCH: Duration = Duration::from_secs(10);
-const WATCH_MARGIN: Duration = Duration::from_secs(5);
+const WATCH_S: u32 = 10;
+const WATCH_WAIT: Duration = Duration::from_secs(WATCH_S as u64 + 5);
 /// How often the events of a pending Pod are read.
 const EVENTS_EVERY: Duration = Duration::from_secs(2);
 
@@ -29,7 +30,7 @@ struct Watch<'a> {
     is_gone: bool,
     events: Value,
     /// With the time by which it must have ended.
-    changes: Option<(Lines, Instant)>,
+    changes: Option<(Changes, Instant)>,
     has_failed: bool,
 }
 
@@ -40,7 +41,8 @@ pub fn states<'a>(api: &'a Api, place: &'a Place) -> BoxStream<'a, State> {
 }
 
 pub async fn events(api: &Api, place: &Place) -> Result<Value, Fault> {
-    api.get(&format!("{}/events?fieldSelector=involvedObject.name%3D{}", place.namespace, place.name)).await
+    let of_pod = ListParams::default().fields(&format!("involvedObject.name={}", place.name));
+    api.ask(objects(&place.namespace, "events").list(&of_pod)).await
 }
 
 impl Watch<'_> {
@@ -59,59 +61,55 @@ impl Watch<'_> {
     }
 
     async fn advance(&mut self) -> Result<(), Fault> {
-        let path = format!("{}/pods?fieldSelector=metadata.name%3D{}", self.place.namespace, self.place.name);
-        let Some(version) = &self.version else { return self.list(&path).await };
+        let pods = objects(&self.place.namespace, "pods");
+        let by_name = format!("metadata.name={}", self.place.name);
+        let Some(version) = &self.version else {
+            return self.api.ask(pods.list(&ListParams::default().fields(&by_name))).await.map(|list| self.take_list(&list));
+        };
         let is_pending = matches!(self.state(), State::Pending(_));
         let Some((changes, until)) = &mut self.changes else {
-            let path = format!("{path}&watch=true&allowWatchBookmarks=true&resourceVersion={version}&timeoutSeconds={}", WATCH.as_secs());
-            self.changes = Some((api::within(ASK_WAIT, self.api.lines(&path)).await?, Instant::now() + WATCH + WATCH_MARGIN));
+            let call = pods.watch(&WatchParams::default().fields(&by_name).timeout(WATCH_S), version);
+            self.changes = Some((self.api.watch(call).await?, Instant::now() + WATCH_WAIT));
             // After a failure, the known state may be old. The missed changes come at once.
             return if self.has_failed { self.catch_up().await } else { Ok(()) };
         };
-        let next = api::within(until.saturating_duration_since(Instant::now()), changes.next(BODY_BYTES_MAX));
+        let next = api::within(until.saturating_duration_since(Instant::now()), changes.try_next());
         tokio::select! {
-            line = next => self.take(line?.as_deref()),
-            () = sleep(EVENTS_EVERY), if is_pending => {
-                self.events = events(self.api, self.place).await.unwrap_or_default();
-                Ok(())
-            }
+            change = next => self.take(change?),
+            () = sleep(EVENTS_EVERY), if is_pending => self.events = events(self.api, self.place).await.unwrap_or_default(),
         }
+        Ok(())
     }
 
-    async fn list(&mut self, path: &str) -> Result<(), Fault> {
-        let list = self.api.get(path).await?;
+    fn take_list(&mut self, list: &Value) {
         self.version = list["metadata"]["resourceVersion"].as_str().map(str::to_owned);
         self.pod = list["items"][0].clone();
         self.is_gone = self.pod.is_null();
-        Ok(())
     }
 
     async fn catch_up(&mut self) -> Result<(), Fault> {
         let until = Instant::now() + AGAIN;
         while !matches!(self.state(), State::Exited(_))
             && let Some((changes, _)) = &mut self.changes
-            && let Ok(line) = timeout_at(until, changes.next(BODY_BYTES_MAX)).await
+            && let Ok(change) = timeout_at(until, changes.try_next()).await
         {
-            self.take(line?.as_deref())?;
+            self.take(change?);
         }
         Ok(())
     }
 
-    fn take(&mut self, line: Option<&[u8]>) -> Result<(), Fault> {
-        let Some(change) = line.map(api::json).transpose()? else {
-            self.changes = None;
-            return Ok(());
-        };
-        // An error has no version, so the next step lists the Pod anew.
-        self.version = change["object"]["metadata"]["resourceVersion"].as_str().map(str::to_owned);
-        match change["type"].as_str() {
-            Some("BOOKMARK") => {}
-            Some(kind @ ("ADDED" | "MODIFIED" | "DELETED")) => {
-                self.pod = change["object"].clone();
-                self.is_gone = kind == "DELETED";
+    fn take(&mut self, change: Option<WatchEvent<Value>>) {
+        let is_gone = matches!(change, Some(WatchEvent::Deleted(_)));
+        match change {
+            None => self.changes = None,
+            // Without a version, the next step lists the Pod anew.
+            Some(WatchEvent::Error(_)) => (self.version, self.changes) = (None, None),
+            Some(WatchEvent::Bookmark(mark)) => self.version = Some(mark.metadata.resource_version),
+            Some(WatchEvent::Added(pod) | WatchEvent::Modified(pod) | WatchEvent::Deleted(pod)) => {
+                self.version = pod["metadata"]["resourceVersion"].as_str().map(str::to_owned);
+                self.pod = pod;
+                self.is_gone = is_gone;
             }
-            _ => self.changes = None,
         }
-        Ok(())
     }
 }
