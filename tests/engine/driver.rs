@@ -378,6 +378,9 @@ async fn a_container_shows_its_newest_wait_and_its_digest_is_recorded() {
     assert_eq!(report(RunEvent::Started { at }).await.unwrap(), "It is running on w.");
     assert_eq!(report(hangs("Docker is silent")).await.unwrap(), "It is running on w: Docker is silent.");
     assert!(has_trouble("container_unknown") && !has_trouble("process_unkillable"));
+    let unknown = controller.engine.cluster().troubles.into_iter().find(|trouble| trouble.code == "container_unknown").unwrap();
+    assert!(unknown.impact.contains("boxed") && unknown.clone().for_team(|job| job == "boxed").is_some());
+    assert!(unknown.for_team(|_| false).is_none());
     report(RunEvent::Started { at }).await;
     assert!(!has_trouble("container_unknown"));
 

@@ -119,7 +119,8 @@ impl EngineState {
             Some((worker, run, why))
         };
         let hanging = self.volatile.runs.stuck().into_iter().filter_map(with_worker);
-        let (unproven, stuck) = hanging.partition(|(_, run, _)| ledger.has_container(*run));
+        let (unproven, stuck): (BTreeSet<_>, _) = hanging.partition(|(_, run, _)| ledger.has_container(*run));
+        let job_name = |run| Some(ledger.open_run(run)?.job(ledger)?.unpack().spec.name.to_string());
         let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
         let seals = self.trouble_facts.seals.locked().clone();
         if secret.as_ref().is_some_and(|secret| secret.old().is_some()) {
@@ -157,6 +158,7 @@ impl EngineState {
             away_since: absent.iter().filter_map(|(worker, since)| Some((worker.clone(), (*since)?))).collect(),
             never_returned: had_time.then(|| ledger.never_returned()).into_iter().flatten().map(|(worker, _)| worker).collect(),
             stuck,
+            unproven_jobs: unproven.iter().filter_map(|(worker, run, _)| Some((worker.clone(), job_name(*run)?))).collect(),
             unproven,
             clock: self.volatile.clocks.trouble(),
             shut_out: known.shut_out_by.map(|newer| (ledger.number(), newer)),

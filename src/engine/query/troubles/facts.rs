@@ -85,6 +85,8 @@ pub struct Facts {
     pub stuck: BTreeSet<(WorkerId, RunId, String)>,
     /// The same for containers that may still be running (PROTOCOL E9).
     pub unproven: BTreeSet<(WorkerId, RunId, String)>,
+    /// The names of their jobs, each with the worker.
+    pub unproven_jobs: BTreeSet<(WorkerId, String)>,
     /// The reason why the clock is not good.
     pub clock: Option<String>,
     /// The number of this ledger, and of the later one that has claimed the database.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::trouble::trouble;
+use chrono_flow_model::trouble::{some_names, trouble};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{RunId, Trouble, WorkerId, WorkerInfo, WorkerState};
 
@@ -78,9 +78,17 @@ pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
             .advise("Kill the process as root. If it hangs in the kernel (state D in ps), repair the disk or the mount that it waits for.")
     });
     let containers = by_worker("container_unknown", &facts.unproven).into_iter().map(|trouble| {
+        const IMPACT: &str = "The container may still be running. So its run stays open and holds its locks, up to its `lost_after_s`.";
+        let of_worker = facts.unproven_jobs.iter().filter(|(worker, _)| trouble.subject.as_deref() == Some(&worker.0));
+        let jobs = Vec::from_iter(of_worker.map(|(_, job)| job.clone()));
         trouble
-            .means("The container may still be running. So its run stays open and holds its locks, up to its `lost_after_s`.")
-            .advise("Check Docker or Podman on the worker. On Kubernetes, check the API server and the node of the Pod.")
+            .means(IMPACT)
+            .concerns("a worker can't tell whether the containers of these jobs have ended", jobs.clone())
+            .means(&format!("{IMPACT} This concerns {}.", some_names(&jobs)))
+            .advise(
+                "Check Docker or Podman on the worker, or the API server and the node of the Pod. If the command is surely gone, stop the \
+                 worker, and end its runs with `chrono-flow worker forget`.",
+            )
     });
     processes.chain(containers).collect()
 }
