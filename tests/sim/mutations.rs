@@ -115,7 +115,7 @@ caught! {
     c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with StallsAConnection;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
-    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (118 to 400) with WorkerSleepsAtItsBeat;
+    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (167 to 400) with WorkerSleepsAtItsBeat;
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
