@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
 use chrono_flow_ledger::{Ledger, Session};
+use chrono_flow_model::containers::Backend;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::level::{FLOWS, TIMERS, level_max};
 use chrono_flow_model::rights::invitation;
@@ -132,15 +133,35 @@ pub(super) fn lacking_worker(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
     Some(Wait { kind: WaitKind::Policy, text, locks: Vec::new() })
 }
 
-/// The warning for a job that `--containers`, the lack of it, or its rules keep from all workers. Those that are away count, too.
+/// For a `command`, the shell around it makes up for these.
+fn hidden_by(backend: Backend, job: &JobSpec) -> Option<Warning> {
+    /// The default of a kubelet's `containerLogMaxSize`.
+    const POD_LOG_BYTES: u32 = 10 << 20;
+    let (field, text) = match backend {
+        _ if job.container.is_none() || job.command.is_some() && job.shell.is_none() => return None,
+        Backend::Podman if job.memory_max_bytes.is_some() => (
+            "memory_max_bytes",
+            "Podman may not report a child process that is killed for its memory. The run can then succeed without it.",
+        ),
+        Backend::Kubernetes if job.max_output_bytes > POD_LOG_BYTES => {
+            ("max_output_bytes", "If its Pod writes more than 10 MiB in its first seconds, Kubernetes may drop them without a sign.")
+        }
+        _ => return None,
+    };
+    Some(Code::BackEndHides.warn(text, "Write the call in `command`, without `shell`. Then the worker notices it.").at(field))
+}
+
+/// The warning for a job that `--containers`, the lack of it, or its rules keep from all workers, or of which a back end hides
+/// something. Workers that are away count, too.
 pub fn container_warning(ledger: &Ledger, job: &JobSpec) -> Option<Warning> {
     if job.container.is_none() && !ledger.has_container_workers() {
         return None;
     }
     let is_candidate = |session: &&Arc<Session>| ledger.allows_worker(&job.name, &session.worker) && ledger.matches(job, session);
     let candidates = || ledger.sessions().chain(ledger.ended_sessions()).filter(is_candidate);
-    if candidates().any(|session| ledger.container_refusal(job, session).is_none()) {
-        return None;
+    let mut willing = candidates().filter(|session| ledger.container_refusal(job, session).is_none()).peekable();
+    if willing.peek().is_some() {
+        return willing.find_map(|session| hidden_by(ledger.accounts_of(session)?.containers.as_ref()?.backend, job));
     }
     let warning = match candidates().find(|session| ledger.runs_kind_of(job, session)) {
         Some(session) => Code::RunsNowhere.warn(

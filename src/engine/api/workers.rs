@@ -11,7 +11,7 @@ use super::requester::Requester;
 #[async_trait]
 pub trait WorkersApi: Send + Sync + 'static {
     fn workers(&self) -> Vec<WorkerInfo>;
-    /// The warning for a job that no worker can run, because of `--containers` and its rules.
+    /// The warning about a job that follows from the `--containers` of its workers, and from their rules.
     #[doc(hidden)]
     fn container_warning(&self, _job: &JobSpec) -> Option<Warning> {
         None

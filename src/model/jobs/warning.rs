@@ -37,6 +37,7 @@ pub enum Code {
     DeadlineUnused,
     DeadlineTooEarly,
     RunsNowhere,
+    BackEndHides,
     PriorityCapped,
     OutsidePolicy,
     BackfillReadsClock,

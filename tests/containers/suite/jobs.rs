@@ -1,10 +1,10 @@
 //! Scenarios in which the fields of a job work as they do for a command.
 
 use chrono_flow_test_support::program;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::scenario::{LOGIN, Scenario};
-use crate::sandbox::until;
+use crate::sandbox::{Backend, until};
 
 /// The output of billing/report, of 1,000 bytes each.
 const LINES: usize = 36_000;
@@ -83,6 +83,26 @@ pub fn too_little_memory_is_named(s: &mut Scenario) {
     s.wait_running(&run);
     s.witness.release(&run);
     s.fails(&run, "exceeded `memory_max_bytes`");
+}
+
+pub fn a_child_that_is_killed_for_its_memory_is_no_success(s: &mut Scenario) {
+    s.start(&[]);
+    let command = format!("{}; dd if=/dev/zero bs=200M count=1 | gzip >/dev/null; sleep 3", s.witness.hold());
+    let run = s.run_new("greedy", json!({"command": command, "memory_max_bytes": 32 << 20}));
+    s.wait_running(&run);
+    s.witness.release(&run);
+    s.fails(&run, "exceeded `memory_max_bytes`");
+
+    let limits = |mut job: Value| {
+        job["memory_max_bytes"] = json!(32 << 20);
+        job["max_output_bytes"] = json!(32 << 20);
+        job
+    };
+    let modest = s.job("modest", limits(json!({"command": "echo fits"})));
+    assert_eq!(s.prints(&s.run(&modest)), "fits\n");
+    let jobs = [modest, s.job("plain", json!({"exec": ["true"]})), s.job("unwatched", limits(json!({"exec": ["true"]})))];
+    let are_warned = jobs.map(|job| job["warnings"].to_string().contains("[back_end_hides]"));
+    assert_eq!(are_warned, [false, false, s.sandbox.backend != Backend::Docker]);
 }
 
 /// With cgroup v1, rootless Podman accepts a limit, and ignores it.

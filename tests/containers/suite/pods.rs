@@ -7,6 +7,9 @@ use serde_json::json;
 use super::scenario::{Scenario, name_of};
 use crate::sandbox::{BUSYBOX, NODE, until};
 
+/// More than a kubelet keeps in one file.
+const FLOOD: &str = r#"awk 'BEGIN { for (n = 0; n < 11000; n++) printf "%0999d\n", n }'"#;
+
 /// After a forced deletion, the API knows no Pod, but its command lives on for some seconds.
 pub fn a_vanished_pod_keeps_its_place_until_it_is_lost(s: &mut Scenario) {
     const LOST_AFTER_S: i64 = 25;
@@ -88,9 +91,8 @@ pub fn a_new_token_is_used_without_a_restart(s: &mut Scenario) {
 
 pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     s.start(&[]);
-    let flood = r#"awk 'BEGIN { for (n = 0; n < 11000; n++) printf "%0999d\n", n }'"#;
     let run =
-        s.run_new("loud", json!({"command": format!("echo first; {}; {flood}; while sleep 1; do echo last; done", s.witness.hold())}));
+        s.run_new("loud", json!({"command": format!("echo first; {}; {FLOOD}; while sleep 1; do echo last; done", s.witness.hold())}));
     s.wait_running(&run);
     s.wait(&run, "the output is live", |_| s.output(&run) == "first\n");
     s.worker.stop();
@@ -102,6 +104,31 @@ pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     assert_eq!(s.ends(&run, "cancelled")["output_truncated"], true);
     let output = s.output(&run);
     assert!(output.starts_with("first\n") && output.contains("output may be missing"), "{output:.200}");
+}
+
+/// Without `command`, the log has no first line that the worker could miss.
+pub fn a_beginning_that_was_rotated_away_unseen_is_marked(s: &mut Scenario) {
+    let dir = s.own_account().display().to_string();
+    s.admin("create serviceaccount blind");
+    s.admin("create role blind --verb '*' --resource pods,secrets,events");
+    let bind = |role| format!("create rolebinding as-{role} --role {role} --serviceaccount {}:blind", s.namespace);
+    let [without_logs, with_logs] = ["blind", "worker"].map(bind);
+    s.admin(&without_logs);
+    s.admin(&format!("create token blind >{dir}/token"));
+    s.start(&[]);
+    let run = s.run_new("loud", json!({"exec": ["sh", "-c", format!("sleep 10; {FLOOD}; {}; echo last", s.witness.hold())]}));
+    s.wait_running(&run);
+    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    s.admin(&with_logs);
+    s.witness.release(&run);
+    let output = s.prints(&run);
+    assert!(output.starts_with("\n[chrono-flow: output may be missing"), "{output:.200}");
+}
+
+pub fn a_misspelt_field_of_a_template_is_named(s: &mut Scenario) {
+    s.set_template(&s.folder, "default", json!({"containers": [{"volumeMount": []}]}));
+    s.start(&[]);
+    s.fails(&s.run_new("main", json!({"command": "true"})), "volumeMount");
 }
 
 pub fn an_evicted_pod_fails(s: &mut Scenario) {

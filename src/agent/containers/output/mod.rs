@@ -11,9 +11,10 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::output::mask;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::containers::Backend;
+use chrono_flow_platform::os::clock::wall_now;
 
 use super::notes::Note;
-use super::service::{AGAIN, ASK_WAIT, Fault};
+use super::service::{AGAIN, ASK_WAIT, Entries, Fault};
 use super::shared::{News, Shared};
 use transcript::{Beginning, Transcript};
 
@@ -24,6 +25,10 @@ const LAST_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// After the end of the container, failed calls are repeated for so long.
 const PATIENCE: Duration = Duration::from_secs(30);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// If nobody has read the log of a Pod for so long, its kubelet has had the time to rotate it.
+const UNREAD_MS_MAX: i64 = 8_000;
+/// An entry that comes so soon after the start, whose time has only seconds, counts as the first.
+const PROMPT_MS_MAX: i64 = 2_000;
 const BATCH_ENTRIES_MAX: usize = 256;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -51,6 +56,8 @@ struct Reader<'a> {
     patience: Patience,
     transcript: Transcript,
     saved_at: Instant,
+    /// The end of the last reading, or else the start of the container.
+    unread_since: UnixMs,
 }
 
 struct Patience {
@@ -63,19 +70,18 @@ pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watc
     let first = *phase.wait_for(|phase| *phase != Phase::Unstarted).await.ok()?;
     let (Phase::Running(started_at) | Phase::Over { started_at: Some(started_at), .. }) = first else { return None };
     let mut patience = Patience { phase, over_since: None };
-    let beginning = match earlier {
-        _ if note.has_first_line => Beginning::FirstLine,
-        // A kubelet serves only the newest 10 MiB, and does not say whether there was more.
-        Earlier::Process { .. } if note.backend == Backend::Kubernetes => Beginning::By { at_ns: (started_at.0 + 2_000) * 1_000_000 },
-        _ => Beginning::Assumed,
-    };
+    let beginning = if note.has_first_line { Beginning::FirstLine } else { Beginning::Assumed };
+    let was_away = matches!(earlier, Earlier::Process { .. });
     let (secrets, stored_bytes) = match earlier {
         Earlier::Nothing { secrets } => (Ok(secrets), 0),
         Earlier::Process { stored_bytes } => (recall_secrets(shared, &note, &mut patience).await, stored_bytes),
     };
     let position = shared.notes.position(&note.place).unwrap_or_default();
     let transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
-    let mut reader = Reader { shared, note, patience, transcript, saved_at: Instant::now() };
+    let mut reader = Reader { shared, note, patience, transcript, saved_at: Instant::now(), unread_since: started_at };
+    if was_away {
+        reader.doubt_beginning(started_at + PROMPT_MS_MAX);
+    }
     match &secrets {
         Ok(_) => reader.read_all().await,
         Err(fault) => reader.transcript.gap(&format!("the worker can't mask the secrets of the run after its restart: {fault}")),
@@ -145,7 +151,25 @@ impl Reader<'_> {
         let shared = self.shared;
         let place = self.note.place.clone();
         let opening = shared.service.log(&place, self.transcript.reopen(), follows);
-        let mut batches = self.unless_silent(follows, opening).await??.ready_chunks(BATCH_ENTRIES_MAX);
+        let entries = self.unless_silent(follows, opening).await??;
+        let unread_until = self.unread_since + UNREAD_MS_MAX;
+        if wall_now() > unread_until {
+            self.doubt_beginning(unread_until);
+        }
+        let result = self.copy(follows, entries).await;
+        self.unread_since = wall_now();
+        result
+    }
+
+    /// A kubelet serves only the newest 10 MiB, and does not say whether there was more.
+    fn doubt_beginning(&mut self, unless_by: UnixMs) {
+        if self.note.backend == Backend::Kubernetes {
+            self.transcript.doubt_beginning(unless_by);
+        }
+    }
+
+    async fn copy(&mut self, follows: bool, entries: Entries) -> Result<(), Fault> {
+        let mut batches = entries.ready_chunks(BATCH_ENTRIES_MAX);
         while let Some(batch) = self.unless_silent(follows, batches.next()).await? {
             let pushed = batch.into_iter().try_for_each(|entry| entry.map(|entry| self.transcript.push(entry)));
             self.store().await;

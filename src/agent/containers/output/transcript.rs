@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::containers::plan::FIRST_LINE;
 use crate::containers::service::Entry;
 use crate::output::mask::{Mask, MaskState};
-use chrono_flow_model::Stream;
+use chrono_flow_model::{Stream, UnixMs};
 
 const SECOND_NS: i64 = 1_000_000_000;
 const ROTATED: &str = "the log of the container was rotated";
@@ -67,6 +67,13 @@ impl Transcript {
         // Docker gives all pieces of a long line the time of the first.
         let open_lines = self.position.cursors.iter().zip(self.position.is_within_line).filter(|(_, is_within)| *is_within);
         open_lines.map(|((at_ns, _), _)| *at_ns).min().or(self.latest_ns()).map(|at_ns| at_ns / SECOND_NS - 1)
+    }
+
+    /// A log without a first line gets a mark, unless it has an entry by this time.
+    pub fn doubt_beginning(&mut self, unless_by: UnixMs) {
+        if self.beginning == Beginning::Assumed {
+            self.beginning = Beginning::By { at_ns: unless_by.0 * 1_000_000 };
+        }
     }
 
     pub fn push(&mut self, entry: Entry) {
