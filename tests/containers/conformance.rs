@@ -56,6 +56,7 @@ fn cases_of(backend: Backend) -> Vec<Case> {
             pods::a_pending_pod_says_why_and_is_given_up,
             pods::output_that_was_rotated_away_is_marked,
             pods::a_beginning_that_was_rotated_away_unseen_is_marked,
+            pods::a_rotation_under_the_reader_is_marked,
             pods::a_misspelt_field_of_a_template_is_named,
             pods::a_sidecar_does_not_keep_the_run_open,
             pods::a_new_token_is_used_without_a_restart,

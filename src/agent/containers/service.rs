@@ -97,8 +97,6 @@ pub struct Entry {
     pub at_ns: i64,
     pub stream: Stream,
     pub bytes: Bytes,
-    /// Entries before this one may be lost.
-    pub follows_gap: bool,
 }
 
 impl Entry {
@@ -109,7 +107,7 @@ impl Entry {
         let at_ns = at.and_then(|at| i64::try_from(at.as_nanosecond()).ok());
         // A kubelet sends its own errors in this way.
         let at_ns = at_ns.ok_or_else(|| Fault::Busy("a line of the log has no time".into()))?;
-        Ok(Entry { at_ns, stream, bytes: line.slice(time.len() + 1..), follows_gap: false })
+        Ok(Entry { at_ns, stream, bytes: line.slice(time.len() + 1..) })
     }
 }
 
@@ -127,6 +125,10 @@ pub trait Service: Send + Sync {
     fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State>;
     /// The log from this Unix time on. Unless it `follows`, it ends with the entries that exist now.
     async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault>;
+    /// The time of the first entry in the newest file of the log. Only for a back end that loses entries when it begins a file.
+    async fn newest_log_file_ns(&self, _: &Place) -> Result<Option<i64>, Fault> {
+        Ok(None)
+    }
     /// The variables of the container, at least those with secrets.
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault>;
     /// Asks a running container to end. Its log and its exit code stay.

@@ -29,8 +29,6 @@ pub fn start(is_json: bool) {
     builder.filter_module("tarpc", log::LevelFilter::Off);
     let is_journal = is_journal();
     builder.parse_default_env();
-    // These log bodies, which have secrets: bollard at the level `trace`, and kube if it can't read one.
-    builder.filter_module("bollard", log::LevelFilter::Off).filter_module("kube_client", log::LevelFilter::Off);
     builder.format(move |out, record| {
         let stamp = Stamp(clock::wall_now().0);
         if is_journal {

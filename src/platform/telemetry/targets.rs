@@ -32,16 +32,24 @@ pub struct PublicTargets(pub env_logger::Logger);
 
 impl Log for PublicTargets {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.0.enabled(&Metadata::builder().level(metadata.level()).target(&target_of(metadata.target())).build())
+        !shows_secrets(metadata.target())
+            && self.0.enabled(&Metadata::builder().level(metadata.level()).target(&target_of(metadata.target())).build())
     }
 
     fn log(&self, record: &Record<'_>) {
-        self.0.log(&record.to_builder().target(&target_of(record.target())).build());
+        if !shows_secrets(record.target()) {
+            self.0.log(&record.to_builder().target(&target_of(record.target())).build());
+        }
     }
 
     fn flush(&self) {
         self.0.flush();
     }
+}
+
+/// These log bodies: bollard at the level `trace`, and kube if it can't read one. No filter turns them on.
+fn shows_secrets(target: &str) -> bool {
+    target.starts_with("bollard") || target.starts_with("kube_client")
 }
 
 #[cfg(test)]
@@ -58,6 +66,7 @@ mod tests {
             ("chrono_flow::oidc", "chrono_flow_http::oidc::provider", "chrono_flow_http::router"),
             ("chrono_flow::tls", "chrono_flow_platform::tls::certificate", "chrono_flow_platform::net"),
             ("chrono_flow::node", "chrono_flow::node::worker", "job"),
+            ("trace,kube_client::client", "job", "kube_client::client"),
         ] {
             let logger = PublicTargets(env_logger::Builder::new().parse_filters(filter).build());
             let is_chosen = |module| logger.enabled(&Metadata::builder().target(module).build());

@@ -28,11 +28,11 @@ pub fn one_file_runs_unchanged(s: &mut Scenario) {
     assert!(s.is_kubernetes() || !output.contains(GAP));
     assert_eq!(s.show(&second)["output_truncated"], output.contains(GAP));
     assert_eq!(s.show(&second)["output_bytes"], output.len());
-    check_whole_or_marked(&output);
+    check_whole_or_marked(&output, LINES);
 }
 
 /// Lines are missing or cut only beside a mark.
-fn check_whole_or_marked(output: &str) {
+pub fn check_whole_or_marked(output: &str, count: usize) {
     let lines: Vec<&str> = output.lines().collect();
     let mut next = 0;
     let mut is_after_mark = false;
@@ -48,7 +48,7 @@ fn check_whole_or_marked(output: &str) {
         }
         is_after_mark = line.len() != 999;
     }
-    assert!(next == LINES || is_after_mark, "the lines from {next} on are missing without a mark");
+    assert!(next == count || is_after_mark, "the lines from {next} on are missing without a mark");
 }
 
 pub fn texts_arrive_as_they_are_written(s: &mut Scenario) {

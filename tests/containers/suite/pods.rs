@@ -4,6 +4,7 @@ use chrono_flow_test_support::api::instant_ms;
 use chrono_flow_test_support::wait::now_ms;
 use serde_json::json;
 
+use super::jobs::check_whole_or_marked;
 use super::scenario::{Scenario, name_of};
 use crate::sandbox::{BUSYBOX, NODE, until};
 
@@ -104,6 +105,19 @@ pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     assert_eq!(s.ends(&run, "cancelled")["output_truncated"], true);
     let output = s.output(&run);
     assert!(output.starts_with("first\n") && output.contains("output may be missing"), "{output:.200}");
+}
+
+/// A kubelet goes on with the new file of a log, and does not read the rest of the old one.
+pub fn a_rotation_under_the_reader_is_marked(s: &mut Scenario) {
+    s.start(&[]);
+    let lines = |from, to| format!(r#"awk 'BEGIN {{ for (n = {from}; n < {to}; n++) printf "%0999d\n", n }}'"#);
+    let command = format!("{}; {}; {}", lines(0, 11_000), s.witness.hold(), lines(11_000, 11_010));
+    let run = s.run_new("loud", json!({"command": command, "max_output_bytes": 64 << 20}));
+    s.wait_running(&run);
+    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    s.witness.release(&run);
+    check_whole_or_marked(&s.prints(&run), 11_010);
+    assert_eq!(s.show(&run)["output_truncated"], true);
 }
 
 /// Without `command`, the log has no first line that the worker could miss.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bollard::errors::Error;
-use bollard::models::SystemInfoCgroupVersionEnum;
+use bollard::models::{SystemInfoCgroupDriverEnum, SystemInfoCgroupVersionEnum};
 
 use crate::containers::service::{ASK_WAIT, Fault, MAKE_WAIT};
 use chrono_flow_model::containers::Backend;
@@ -51,8 +51,9 @@ impl Socket {
         let info = self.ask(api.info()).await?;
         let is_rootless = info.security_options.iter().flatten().any(|option| option == "name=rootless") || self.is_of_user().await?;
         let is_v2 = info.cgroup_version == Some(SystemInfoCgroupVersionEnum::_2);
-        // Podman's answers describe only cgroup v1, as root sees it. With v2, it fails a start whose limit it can't enforce.
-        let has = |claim: Option<bool>| if self.backend == Backend::Podman { is_v2 || !is_rootless } else { claim != Some(false) };
+        // Podman's answers describe only cgroup v1, as root sees it. A rootless container gets a control group only from systemd.
+        let has_group = !is_rootless || is_v2 && info.cgroup_driver == Some(SystemInfoCgroupDriverEnum::SYSTEMD);
+        let has = |claim: Option<bool>| if self.backend == Backend::Podman { has_group } else { claim != Some(false) };
         let abilities = Abilities {
             is_rootless,
             limits_memory: has(info.memory_limit),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use futures::stream::BoxStream;
 use futures::{AsyncBufRead, StreamExt};
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, CONNECTION, HeaderValue};
 use hyper_util::client::legacy;
 use kube::api::{PostParams, WatchEvent};
 use kube::core::{Request, Status, request};
@@ -51,6 +51,8 @@ impl Api {
         config.connect_timeout = Some(CONNECT_WAIT);
         // kube would repeat the creation of a Pod after the status 504, when it may have worked (PROTOCOL E8).
         config.default_retry = false;
+        // On a kept connection that has died, nobody could tell that the creation was never sent.
+        config.headers.push((CONNECTION, HeaderValue::from_static("close")));
         Ok(Api { client: Client::try_from(config)?, token_file: service_account_dir.join("token") })
     }
 
@@ -112,7 +114,7 @@ pub fn broken(error: anyhow::Error) -> Fault {
     Fault::Unanswered(format!("Kubernetes does not respond: {}", error.root_cause()))
 }
 
-fn refusal(Status { code, reason, message, .. }: &Status) -> Fault {
+pub fn refusal(Status { code, reason, message, .. }: &Status) -> Fault {
     // A proxy may answer with a whole page.
     let text =
         if message.is_empty() { format!("Kubernetes answers with the status {code}") } else { format!("Kubernetes says: {message:.2000}") };

@@ -4,7 +4,6 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, StreamExt};
-use tokio::time::Instant;
 
 use crate::containers::service::{Entries, Entry, Fault};
 use chrono_flow_model::Stream;
@@ -13,40 +12,68 @@ use super::api;
 
 /// A longer line comes in pieces.
 const ENTRY_BYTES_MAX: u64 = 64 * 1024;
-/// A kubelet rotates a log about every 10 seconds, and a reader that lags by two files misses one. So after this many bytes, a leap of
-/// time that the reader has not waited for may be a loss.
-const FLOOD_BYTES_MIN: usize = 4 * 1024 * 1024;
-const LEAP_NS_MIN: i64 = 8_000_000_000;
 
 struct Log {
     body: Pin<Box<dyn AsyncBufRead + Send>>,
-    follows: bool,
-    last_at_ns: i64,
-    is_within_line: bool,
-    /// The bytes since the reader last had to wait for a second.
-    flood_bytes: usize,
+    /// The time of the line whose next piece follows.
+    open_line_ns: Option<i64>,
+    may_begin_within_line: bool,
 }
 
-pub fn entries(body: impl AsyncBufRead + Send + 'static, follows: bool) -> Entries {
-    let log = Log { body: Box::pin(body), follows, last_at_ns: 0, is_within_line: false, flood_bytes: 0 };
+/// A reading `is_resumed` if it begins at a time. That can be within a long line, whose rest has no time, and is stored already.
+pub fn entries(body: impl AsyncBufRead + Send + 'static, is_resumed: bool) -> Entries {
+    let log = Log { body: Box::pin(body), open_line_ns: None, may_begin_within_line: is_resumed };
     futures::stream::try_unfold(log, |mut log| async move { Ok(log.next().await?.map(|entry| (entry, log))) }).boxed()
 }
 
 impl Log {
     async fn next(&mut self) -> Result<Option<Entry>, Fault> {
-        let asked = Instant::now();
-        let mut line = Vec::new();
-        (&mut self.body).take(ENTRY_BYTES_MAX).read_until(b'\n', &mut line).await.map_err(|error| api::broken(error.into()))?;
-        if line.is_empty() {
-            return Ok(None);
+        let mut skipped = None;
+        while let Some(bytes) = self.piece().await? {
+            let is_open = !bytes.ends_with(b"\n");
+            let entry = match self.open_line_ns {
+                Some(at_ns) => Ok(Entry { at_ns, stream: Stream::Stdout, bytes }),
+                None => Entry::parse(Stream::Stdout, bytes),
+            };
+            match entry {
+                Ok(entry) => {
+                    self.may_begin_within_line = false;
+                    self.open_line_ns = is_open.then_some(entry.at_ns);
+                    return Ok(Some(entry));
+                }
+                Err(fault) if std::mem::replace(&mut self.may_begin_within_line, is_open) => skipped = Some(fault),
+                Err(fault) => return Err(fault),
+            }
         }
-        let bytes = Bytes::from(line);
-        self.flood_bytes = if asked.elapsed().as_secs() > 0 { 0 } else { self.flood_bytes + bytes.len() };
-        if std::mem::replace(&mut self.is_within_line, !bytes.ends_with(b"\n")) {
-            return Ok(Some(Entry { at_ns: self.last_at_ns, stream: Stream::Stdout, bytes, follows_gap: false }));
-        }
-        let entry = Entry::parse(Stream::Stdout, bytes)?;
-        let leap_ns = entry.at_ns - std::mem::replace(&mut self.last_at_ns, entry.at_ns);
-        Ok(Some(Entry { follows_gap: self.follows && self.flood_bytes >= FLOOD_BYTES_MIN && leap_ns >= LEAP_NS_MIN, ..entry }))
+        // Alone, such a line is an error of the kubelet.
+        skipped.map_or(Ok(None), Err)
+    }
+
+    async fn piece(&mut self) -> Result<Option<Bytes>, Fault> {
+        let mut piece = Vec::new();
+        (&mut self.body).take(ENTRY_BYTES_MAX).read_until(b'\n', &mut piece).await.map_err(|error| api::broken(error.into()))?;
+        Ok((!piece.is_empty()).then(|| piece.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::TryStreamExt;
+
+    use super::*;
+
+    fn read(body: &str, is_resumed: bool) -> Option<String> {
+        let entries = entries(futures::io::Cursor::new(body.to_owned()), is_resumed);
+        futures::executor::block_on(entries.map_ok(|entry| String::from_utf8(entry.bytes.into()).unwrap()).try_collect()).ok()
+    }
+
+    #[test]
+    fn only_a_resumed_reading_may_begin_within_a_line() {
+        let long = "x".repeat(200_000);
+        let body = format!("{long}\n2027-01-01T00:00:00Z {long}\n2027-01-01T00:00:01Z end");
+        assert_eq!(read(&body, true), Some(format!("{long}\nend")));
+        assert_eq!(read(&body, false), None);
+        assert_eq!(read("unable to retrieve container logs", true), None);
+        assert_eq!(read(&format!("{body}\nan error\n"), true), None);
     }
 }

@@ -16,6 +16,7 @@ use std::sync::Mutex;
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
+use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use kube::api::{DeleteParams, GetParams, ListParams, LogParams, Patch, PatchParams, Preconditions};
 use serde_json::{Value, json};
@@ -63,6 +64,12 @@ impl Kubernetes {
 
     async fn delete(&self, kind: &str, place: &Place, preconditions: Option<Preconditions>) -> Result<Value, Fault> {
         self.api.ask(objects(&place.namespace, kind).delete(&place.name, &DeleteParams { preconditions, ..Default::default() })).await
+    }
+
+    async fn read_log(&self, place: &Place, wanted: LogParams) -> Result<Entries, Fault> {
+        let container = Some(status::own_name(&self.get("pods", place).await?).to_owned());
+        let call = objects(&place.namespace, "pods").logs(&place.name, &LogParams { container, timestamps: true, ..wanted });
+        Ok(log::entries(self.api.stream(call).await?, wanted.since_time.is_some()))
     }
 
     async fn list_in(&self, namespace: &str, owner: &str) -> Result<BTreeSet<Place>, Fault> {
@@ -118,14 +125,14 @@ impl Service for Kubernetes {
     }
 
     async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
-        let wanted = LogParams {
-            container: Some(status::own_name(&self.get("pods", place).await?).to_owned()),
-            follow: follows,
-            since_time: since_s.and_then(|since| jiff::Timestamp::from_second(since).ok()),
-            timestamps: true,
-            ..Default::default()
-        };
-        Ok(log::entries(self.api.stream(objects(&place.namespace, "pods").logs(&place.name, &wanted)).await?, follows))
+        let since_time = since_s.and_then(|since| jiff::Timestamp::from_second(since).ok());
+        self.read_log(place, LogParams { follow: follows, since_time, ..Default::default() }).await
+    }
+
+    async fn newest_log_file_ns(&self, place: &Place) -> Result<Option<i64>, Fault> {
+        let only_a_time = LogParams { limit_bytes: Some(64), ..Default::default() };
+        let first = api::within(ASK_WAIT, async { self.read_log(place, only_a_time).await?.try_next().await });
+        Ok(first.await?.map(|entry| entry.at_ns))
     }
 
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {

@@ -29,7 +29,7 @@ struct Watch<'a> {
     pod: Value,
     is_gone: bool,
     events: Value,
-    /// With the time by which it must have ended.
+    /// With the time of its beginning.
     changes: Option<(Changes, Instant)>,
     has_failed: bool,
 }
@@ -67,15 +67,15 @@ impl Watch<'_> {
             return self.api.ask(pods.list(&ListParams::default().fields(&by_name))).await.map(|list| self.take_list(&list));
         };
         let is_pending = matches!(self.state(), State::Pending(_));
-        let Some((changes, until)) = &mut self.changes else {
+        let Some((changes, began)) = &mut self.changes else {
             let call = pods.watch(&WatchParams::default().fields(&by_name).timeout(WATCH_S), version);
-            self.changes = Some((self.api.watch(call).await?, Instant::now() + WATCH_WAIT));
+            self.changes = Some((self.api.watch(call).await?, Instant::now()));
             // After a failure, the known state may be old. The missed changes come at once.
             return if self.has_failed { self.catch_up().await } else { Ok(()) };
         };
-        let next = api::within(until.saturating_duration_since(Instant::now()), changes.try_next());
+        let next = api::within(WATCH_WAIT.saturating_sub(began.elapsed()), changes.try_next());
         tokio::select! {
-            change = next => self.take(change?),
+            change = next => self.take(change?)?,
             () = sleep(EVENTS_EVERY), if is_pending => self.events = events(self.api, self.place).await.unwrap_or_default(),
         }
         Ok(())
@@ -93,17 +93,22 @@ impl Watch<'_> {
             && let Some((changes, _)) = &mut self.changes
             && let Ok(change) = timeout_at(until, changes.try_next()).await
         {
-            self.take(change?);
+            self.take(change?)?;
         }
         Ok(())
     }
 
-    fn take(&mut self, change: Option<WatchEvent<Value>>) {
+    fn take(&mut self, change: Option<WatchEvent<Value>>) -> Result<(), Fault> {
         let is_gone = matches!(change, Some(WatchEvent::Deleted(_)));
         match change {
+            // For kube, a broken connection is an end too.
+            None if self.changes.as_ref().is_some_and(|(_, began)| began.elapsed() < AGAIN) => {
+                return Err(Fault::Unanswered("Kubernetes has hung up".into()));
+            }
             None => self.changes = None,
-            // Without a version, the next step lists the Pod anew.
-            Some(WatchEvent::Error(_)) => (self.version, self.changes) = (None, None),
+            // The version is too old or too new for the server. Without one, the next step lists the Pod anew.
+            Some(WatchEvent::Error(status)) if matches!(status.code, 410 | 504) => (self.version, self.changes) = (None, None),
+            Some(WatchEvent::Error(status)) => return Err(api::refusal(&status)),
             Some(WatchEvent::Bookmark(mark)) => self.version = Some(mark.metadata.resource_version),
             Some(WatchEvent::Added(pod) | WatchEvent::Modified(pod) | WatchEvent::Deleted(pod)) => {
                 self.version = pod["metadata"]["resourceVersion"].as_str().map(str::to_owned);
@@ -111,5 +116,6 @@ impl Watch<'_> {
                 self.is_gone = is_gone;
             }
         }
+        Ok(())
     }
 }

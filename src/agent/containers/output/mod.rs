@@ -5,8 +5,9 @@ mod transcript;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::stream::ReadyChunks;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::output::mask;
 use chrono_flow_model::UnixMs;
@@ -14,7 +15,7 @@ use chrono_flow_model::containers::Backend;
 use chrono_flow_platform::os::clock::wall_now;
 
 use super::notes::Note;
-use super::service::{AGAIN, ASK_WAIT, Entries, Fault};
+use super::service::{AGAIN, ASK_WAIT, Entries, Entry, Fault};
 use super::shared::{News, Shared};
 use transcript::{Beginning, Transcript};
 
@@ -30,6 +31,11 @@ const UNREAD_MS_MAX: i64 = 8_000;
 /// An entry that comes so soon after the start, whose time has only seconds, counts as the first.
 const PROMPT_MS_MAX: i64 = 2_000;
 const BATCH_ENTRIES_MAX: usize = 256;
+/// A kubelet rotates a log at 10 MiB, and stores about 40 bytes with each line.
+const ROTATED_BYTES_MIN: u64 = 200 * 1024;
+/// The entries of such a log gather for this time or up to this size, because each batch costs a question.
+const GATHER: Duration = Duration::from_secs(3);
+const GATHER_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Phase {
@@ -103,6 +109,17 @@ async fn recall_secrets(shared: &Shared, note: &Note, patience: &mut Patience) -
     }
 }
 
+async fn gather(batch: &mut Vec<Result<Entry, Fault>>, batches: &mut ReadyChunks<Entries>) {
+    let until = Instant::now() + GATHER;
+    let mut bytes = 0;
+    while bytes < GATHER_BYTES_MAX
+        && let Ok(Some(more)) = timeout_at(until, batches.next()).await
+    {
+        bytes += more.iter().flatten().map(|entry| size_of::<Entry>() + entry.bytes.len()).sum::<usize>();
+        batch.extend(more);
+    }
+}
+
 impl Patience {
     /// Waits before the next try, or returns the fault if there is none.
     async fn pause(&mut self, fault: Fault) -> Result<(), Fault> {
@@ -141,7 +158,8 @@ impl Reader<'_> {
                 return self.transcript.gap(&fault.to_string());
             }
         }
-        self.transcript.finish(was_followed);
+        // A kubelet stops following at the exit, even if there are newer files.
+        self.transcript.finish(was_followed && self.note.backend != Backend::Kubernetes);
         if has_ended_in_outage && self.note.backend == Backend::Docker {
             self.transcript.gap("Docker was down near the end of the command");
         }
@@ -170,7 +188,15 @@ impl Reader<'_> {
 
     async fn copy(&mut self, follows: bool, entries: Entries) -> Result<(), Fault> {
         let mut batches = entries.ready_chunks(BATCH_ENTRIES_MAX);
-        while let Some(batch) = self.unless_silent(follows, batches.next()).await? {
+        while let Some(mut batch) = self.unless_silent(follows, batches.next()).await? {
+            // A kubelet goes on with a new file without a sign, and drops the unread rest of the old one.
+            if self.note.backend == Backend::Kubernetes && self.transcript.bytes() >= ROTATED_BYTES_MIN {
+                gather(&mut batch, &mut batches).await;
+                // If this fails, the next batch or the last reading gets the mark.
+                if let Ok(Some(at_ns)) = self.shared.service.newest_log_file_ns(&self.note.place).await {
+                    self.transcript.see_file(at_ns);
+                }
+            }
             let pushed = batch.into_iter().try_for_each(|entry| entry.map(|entry| self.transcript.push(entry)));
             self.store().await;
             pushed?;

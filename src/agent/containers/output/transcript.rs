@@ -1,5 +1,7 @@
 //! Joins several readings of one log, so that each byte appears once, and each loss has a mark. Pure.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::containers::plan::FIRST_LINE;
@@ -34,7 +36,26 @@ pub enum Beginning {
     },
 }
 
+/// The files of a rotated log, each by the time of its first entry. The last entries of the file before can have later times.
+#[derive(Default)]
+struct Files {
+    newest: Option<i64>,
+    /// No entry has reached their time.
+    ahead: Vec<i64>,
+    /// No entry has had exactly their time. That stays so if a file was skipped, or begins within a line.
+    unmet: BTreeSet<i64>,
+}
+
+impl Files {
+    /// Whether this entry may be the first of a file.
+    fn cross(&mut self, at_ns: i64) -> bool {
+        let reached = self.ahead.extract_if(.., |file_ns| *file_ns <= at_ns).count();
+        self.unmet.remove(&at_ns) || reached > 0
+    }
+}
+
 pub struct Transcript {
+    files: Files,
     position: Position,
     beginning: Beginning,
     /// Those of the current reading. None before its first entry.
@@ -49,7 +70,7 @@ impl Transcript {
     pub fn new(position: Position, stored_bytes: u64, beginning: Beginning, secrets: Vec<Vec<u8>>) -> Transcript {
         let mask = Mask::resume(secrets, MaskState::default());
         let surplus = stored_bytes.saturating_sub(position.bytes);
-        let mut transcript = Transcript { position, beginning, cursors: None, mask, surplus, parts: Vec::new() };
+        let mut transcript = Transcript { files: Files::default(), position, beginning, cursors: None, mask, surplus, parts: Vec::new() };
         if stored_bytes < position.bytes {
             transcript.position.bytes = stored_bytes;
             transcript.gap("the worker has lost it in a restart");
@@ -76,16 +97,29 @@ impl Transcript {
         }
     }
 
+    pub fn bytes(&self) -> u64 {
+        self.position.bytes
+    }
+
+    /// Takes the time of the first entry in the newest file, before any entry of that file.
+    pub fn see_file(&mut self, at_ns: i64) {
+        let is_new = self.files.newest.replace(at_ns).map_or(Some(at_ns) > self.latest_ns(), |known_ns| at_ns != known_ns);
+        if is_new {
+            self.files.ahead.push(at_ns);
+            self.files.unmet.insert(at_ns);
+        }
+    }
+
     pub fn push(&mut self, entry: Entry) {
         let is_first = self.latest_ns().is_none();
         let is_first_line = is_first && self.beginning == Beginning::FirstLine && entry.bytes.trim_ascii_end() == FIRST_LINE.as_bytes();
         let connects = match (self.latest_ns(), self.beginning) {
-            _ if self.cursors.is_some() => !entry.follows_gap,
+            _ if self.cursors.is_some() => true,
             (Some(at_ns), _) | (None, Beginning::By { at_ns }) => entry.at_ns <= at_ns,
             (None, Beginning::FirstLine) => is_first_line,
             (None, Beginning::Assumed) => true,
         };
-        if !connects {
+        if self.files.cross(entry.at_ns) || !connects {
             self.gap(ROTATED);
         }
         let index = usize::from(entry.stream == Stream::Stderr);
@@ -167,7 +201,7 @@ mod tests {
     fn read(transcript: &mut Transcript, log: &[(i64, &'static str)]) -> String {
         transcript.reopen();
         for (at_ns, text) in log {
-            transcript.push(Entry { at_ns: *at_ns, stream: Stream::Stdout, bytes: (*text).into(), follows_gap: false });
+            transcript.push(Entry { at_ns: *at_ns, stream: Stream::Stdout, bytes: (*text).into() });
         }
         transcript.take().0.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
     }
@@ -190,8 +224,25 @@ mod tests {
     fn a_reading_begins_before_a_line_that_has_not_ended() {
         let mut transcript = transcript(Position::default(), "", Beginning::Assumed);
         read(&mut transcript, &[(10 * SECOND_NS, "50 %\r")]);
-        transcript.push(Entry { at_ns: 60 * SECOND_NS, stream: Stream::Stderr, bytes: "warning\n".into(), follows_gap: false });
+        transcript.push(Entry { at_ns: 60 * SECOND_NS, stream: Stream::Stderr, bytes: "warning\n".into() });
         assert_eq!(transcript.reopen(), Some(9));
+    }
+
+    #[test]
+    fn a_new_file_is_marked_also_if_its_times_overlap_or_it_is_skipped() {
+        let mark = format!("\n[chrono-flow: output may be missing here: {ROTATED}]\n");
+        let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Vec::new());
+        read(&mut transcript, &[(1, "a")]);
+        for (file_ns, log, expected) in [
+            (1, &[(1, "a"), (2, "b")][..], "b"),
+            (4, &[(2, "b"), (3, "c"), (4, "d")], "c|d"),
+            (4, &[(4, "d"), (7, "e")], "e"),
+            (6, &[(6, "unseen"), (8, "f")], "|f"),
+            (9, &[(8, "f"), (20, "g"), (21, "h")], "|gh"),
+        ] {
+            transcript.see_file(file_ns);
+            assert_eq!(read(&mut transcript, log).replace(&mark, "|"), expected);
+        }
     }
 
     #[test]
