@@ -24,7 +24,11 @@ pub fn a_private_image_needs_the_login_also_from_the_cache(s: &mut Scenario) {
     // The rule for this folder opens the image to no other.
     s.prints(&s.run_new("trusted/never", json!({"container": {"image": image, "pull": "never"}})));
 
-    let alias = format!("localhost/busybox@{}", s.show(&right)["image_digest"].as_str().unwrap());
+    let digest = s.show(&right)["image_digest"].as_str().unwrap().to_owned();
+    let pinned = format!("{}@{digest}", image.trim_end_matches(":1"));
+    s.prints(&s.run_new("pinned", json!({"container": {"image": pinned, "login": {"secret": "right"}}})));
+    s.fails(&s.run_new("pinned-by-others", json!({"container": {"image": pinned}})), "needs a login");
+    let alias = format!("localhost/busybox@{digest}");
     let by_digest = s.run_new("by-digest", json!({"container": {"image": alias}}));
     let [missing, never] = ["missing", "never"].map(|pull| s.run_new(pull, json!({"container": {"image": image, "pull": pull}})));
     s.fails(&s.run(&wrong), "refused the login");

@@ -11,7 +11,7 @@ use crate::containers::plan::ContainerPlan;
 use crate::containers::registry::{self, PullFailure};
 use crate::containers::service::{Fault, Progress, found};
 use chrono_flow_model::Pull;
-use chrono_flow_model::containers::Image;
+use chrono_flow_model::containers::{Backend, Image};
 
 use super::socket::Socket;
 
@@ -49,7 +49,13 @@ async fn pull(socket: &Socket, plan: &ContainerPlan, progress: &Progress) -> Res
         serveraddress: Some(plan.image.registry.clone()),
         ..Default::default()
     });
-    let mut messages = socket.connect().await?.api.create_image(Some(options), None, login);
+    let api = socket.connect().await?.api;
+    // For a digest that it knows, Docker's pull does not ask the registry.
+    let name = plan.image.to_string();
+    if socket.backend == Backend::Docker && name.contains('@') && (!plan.may_use_cache || plan.container.pull == Pull::Always) {
+        socket.make(api.inspect_registry_image(&name, login.clone())).await?;
+    }
+    let mut messages = api.create_image(Some(options), None, login);
     let mut layers = BTreeMap::new();
     while let Some(message) = messages.next().await {
         let message = message.map_err(|error| socket.fault(error))?;
