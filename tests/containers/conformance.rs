@@ -109,6 +109,9 @@ fn run(sandbox: &Sandbox) {
         results.extend(side_by_side(&shared, "calm", cases![images::the_container_is_ready_before_it_is_due]));
     }
     results.extend(side_by_side(&shared, "alone", cases![faults::a_frozen_back_end_proves_nothing]));
+    if sandbox.backend == Backend::Docker {
+        results.extend(side_by_side(&shared, "last", cases![faults::a_restart_of_docker_with_live_restore_is_marked]));
+    }
     assert!(!server.log().iter().any(|line| line.contains("panicked")));
     // Otherwise a failure would print its long log.
     drop(server);

@@ -129,6 +129,10 @@ pub trait Service: Send + Sync {
     async fn newest_log_file_ns(&self, _: &Place) -> Result<Option<i64>, Fault> {
         Ok(None)
     }
+    /// Whether the daemon may have been restarted after this time, under running containers. It loses some of their output then.
+    async fn may_have_restarted(&self, _since: UnixMs) -> Result<bool, Fault> {
+        Ok(false)
+    }
     /// The variables of the container, at least those with secrets.
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault>;
     /// Asks a running container to end. Its log and its exit code stay.

@@ -195,3 +195,34 @@ pub fn a_container_that_is_pruned_before_its_turn_is_made_again(s: &mut Scenario
     s.witness.release(&second);
     s.ends(&second, "succeeded");
 }
+
+/// Containers outlive such a restart, but Docker drops the lines that it has not finished.
+pub fn a_restart_of_docker_with_live_restore_is_marked(s: &mut Scenario) {
+    let sandbox = s.sandbox;
+    let restart = || {
+        sandbox.sh("cd $SANDBOX; old=$(cat dockerd.pid); call=$(tr '\\0' ' ' </proc/$old/cmdline)
+            kill $old; while test -e /run/docker.pid; do sleep 0.1; done; sleep 2
+            $call --live-restore >>log/dockerd.log 2>&1 </dev/null & echo $! >dockerd.pid");
+        until("Docker is back", || sandbox.try_sh("docker ps", "").ok());
+    };
+    restart();
+    s.start(&[]);
+    let job = s.job("long", json!({"command": format!("echo begun; printf working; {}; echo", s.witness.hold())}));
+    for (restarts_worker, restarts_docker) in [(true, false), (false, true), (true, true)] {
+        let run = s.run(&job);
+        s.wait_running(&run);
+        s.wait(&run, "the output is live", |_| s.output(&run) == "begun\n");
+        if restarts_worker {
+            s.worker.kill();
+        }
+        if restarts_docker {
+            restart();
+        }
+        if restarts_worker {
+            s.start(&[]);
+        }
+        s.witness.release(&run);
+        let output = s.prints(&run);
+        assert!(if restarts_docker { output.contains("output may be missing") } else { output == "begun\nworking\n" }, "{output}");
+    }
+}

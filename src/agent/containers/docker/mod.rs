@@ -15,8 +15,8 @@ use std::path::Path;
 use async_trait::async_trait;
 use bollard::container::LogOutput;
 use bollard::query_parameters::{
-    ContainerArchiveInfoOptions, CreateContainerOptions, KillContainerOptions, ListContainersOptions, LogsOptions, RemoveContainerOptions,
-    UploadToContainerOptions,
+    ContainerArchiveInfoOptions, CreateContainerOptions, EventsOptions, KillContainerOptions, ListContainersOptions, LogsOptions,
+    RemoveContainerOptions, UploadToContainerOptions,
 };
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -25,7 +25,7 @@ use tokio::sync::Semaphore;
 
 use crate::users::{User, Users};
 use chrono_flow_model::containers::{Backend, ContainerRules, Mount, OWN_DIR};
-use chrono_flow_model::{Stream, failpoint};
+use chrono_flow_model::{Stream, UnixMs, failpoint};
 use chrono_flow_platform::os::clock;
 
 use super::host;
@@ -152,6 +152,17 @@ impl Service for Docker {
             Err(error) => Err(socket.fault(error)),
         });
         Ok(entries.try_filter(move |entry| std::future::ready(entry.at_ns < until_ns)).boxed())
+    }
+
+    /// Docker does not say when it has started. But it keeps its last 256 events, and only in memory.
+    async fn may_have_restarted(&self, since: UnixMs) -> Result<bool, Fault> {
+        let api = self.socket.connect().await?.api;
+        if self.rules.backend != Backend::Docker || self.socket.ask(api.info()).await?.live_restore_enabled != Some(true) {
+            return Ok(false);
+        }
+        let until = format!("{}.{:03}", since.0 / 1000, since.0 % 1000);
+        let mut earlier = api.events(Some(EventsOptions { since: Some("1".into()), until: Some(until), ..Default::default() })).boxed();
+        Ok(!matches!(self.socket.ask(earlier.try_next()).await, Ok(Some(_))))
     }
 
     async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {

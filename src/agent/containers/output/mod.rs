@@ -64,6 +64,18 @@ struct Reader<'a> {
     saved_at: Instant,
     /// The end of the last reading, or else the start of the container.
     unread_since: UnixMs,
+    /// The last reading was given up for its silence, and did not break off.
+    was_silent: bool,
+    daemon: Daemon,
+}
+
+/// What the reader knows of restarts of the daemon.
+#[derive(Clone, Copy, PartialEq)]
+enum Daemon {
+    Steady,
+    /// It was still the same at this time.
+    Unwatched(UnixMs),
+    MayHaveRestarted,
 }
 
 struct Patience {
@@ -84,8 +96,18 @@ pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watc
     };
     let position = shared.notes.position(&note.place).unwrap_or_default();
     let transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
-    let mut reader = Reader { shared, note, patience, transcript, saved_at: Instant::now(), unread_since: started_at };
+    let mut reader = Reader {
+        shared,
+        note,
+        patience,
+        transcript,
+        saved_at: Instant::now(),
+        unread_since: started_at,
+        was_silent: false,
+        daemon: Daemon::Steady,
+    };
     if was_away {
+        reader.daemon = Daemon::Unwatched(started_at);
         reader.doubt_beginning(started_at + PROMPT_MS_MAX);
     }
     match &secrets {
@@ -145,12 +167,16 @@ impl Reader<'_> {
         let mut has_ended_in_outage = false;
         while !self.patience.phase.borrow().is_over() {
             let began = Instant::now();
+            let began_at = self.unread_since;
             let result = self.read(true).await;
             was_followed = result.is_ok();
             has_ended_in_outage = matches!(result, Err(Fault::Busy(_))) || has_ended_in_outage && began.elapsed() < ASK_WAIT;
             // Podman goes through the whole log for each reading.
             let rest = if self.note.backend == Backend::Podman { SILENCE_MAX.min(began.elapsed() * 4) } else { Duration::ZERO };
-            let _ = timeout(AGAIN + rest, self.patience.end()).await;
+            let goes_on = timeout(AGAIN + rest, self.patience.end()).await.is_err();
+            if !std::mem::take(&mut self.was_silent) && goes_on && self.daemon == Daemon::Steady {
+                self.daemon = Daemon::Unwatched(began_at);
+            }
         }
         // A stream that follows can end before the last lines.
         while let Err(fault) = self.read(false).await {
@@ -160,13 +186,18 @@ impl Reader<'_> {
         }
         // A kubelet stops following at the exit, even if there are newer files.
         self.transcript.finish(was_followed && self.note.backend != Backend::Kubernetes);
-        if has_ended_in_outage && self.note.backend == Backend::Docker {
+        if self.daemon == Daemon::MayHaveRestarted {
+            self.transcript.gap("Docker may have been restarted during the run, which can also drop lines above");
+        } else if has_ended_in_outage && self.note.backend == Backend::Docker {
             self.transcript.gap("Docker was down near the end of the command");
         }
     }
 
     async fn read(&mut self, follows: bool) -> Result<(), Fault> {
         let shared = self.shared;
+        if let Daemon::Unwatched(since) = self.daemon {
+            self.daemon = if shared.service.may_have_restarted(since).await? { Daemon::MayHaveRestarted } else { Daemon::Steady };
+        }
         let place = self.note.place.clone();
         let opening = shared.service.log(&place, self.transcript.reopen(), follows);
         let entries = self.unless_silent(follows, opening).await??;
@@ -216,6 +247,7 @@ impl Reader<'_> {
             () = after_end, if follows || is_hopeless => {}
             () = sleep(SILENCE_MAX) => {}
         }
+        self.was_silent = true;
         Err(Fault::Unanswered(format!("{} does not send the log", self.note.backend.title())))
     }
 

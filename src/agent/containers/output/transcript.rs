@@ -120,7 +120,7 @@ impl Transcript {
             (None, Beginning::Assumed) => true,
         };
         if self.files.cross(entry.at_ns) || !connects {
-            self.gap(ROTATED);
+            self.gap(self.rotation());
         }
         let index = usize::from(entry.stream == Stream::Stderr);
         let cursor = &mut self.cursors.get_or_insert_default()[index];
@@ -149,12 +149,17 @@ impl Transcript {
     pub fn finish(&mut self, was_followed: bool) {
         let expects_entries = if self.latest_ns().is_some() { !was_followed } else { self.beginning != Beginning::Assumed };
         if self.cursors.is_none() && expects_entries {
-            self.gap(ROTATED);
+            self.gap(self.rotation());
         }
         for stream in [Stream::Stdout, Stream::Stderr] {
             let rest = self.mask.as_mut().map(|mask| mask.finish(stream)).unwrap_or_default();
             self.keep(stream, &rest);
         }
+    }
+
+    fn rotation(&self) -> &'static str {
+        let is_guess = self.latest_ns().is_none() && matches!(self.beginning, Beginning::By { .. });
+        if is_guess { "the worker has not seen the log begin, and a kubelet keeps only the newest 10 MiB" } else { ROTATED }
     }
 
     pub fn gap(&mut self, why: &str) {
