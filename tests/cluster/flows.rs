@@ -201,6 +201,8 @@ fn a_lost_step_that_has_succeeded_is_not_repeated_by_a_resume() {
     std::fs::write(go, "").unwrap();
     eventually("the worker is given up", || (api.call("DELETE", "/workers/worker-1", &[], None).status < 300).then_some(()));
     assert_eq!(ended_flow(&cluster, run, 0)["steps"][0]["state"], "lost");
+    let page = api.get(&format!("/ui/runs/{run}"));
+    assert!(page.status == 200 && !page.text.contains("did not start"), "the command has run");
 
     cluster.worker("worker-1").thaw();
     eventually("the true outcome", || (api.get(&format!("/runs/{run}")).json()["state"] == "succeeded").then_some(()));

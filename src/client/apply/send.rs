@@ -154,7 +154,7 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
 
 /// The plan has shown the other warnings.
 fn warn_of_job(name: &str, warnings: &Warnings) {
-    let is_of_workers = |it: &Warning| it.is(Code::RunsNowhere) && it.field.as_deref() == Some("container");
+    let is_of_workers = |it: &Warning| it.is(Code::BackEndHides) || it.is(Code::RunsNowhere) && it.field.as_deref() == Some("container");
     for warning in warnings.details.iter().filter(|it| it.is(Code::MovedRunLost) || it.is(Code::UnknownSecret) || is_of_workers(it)) {
         note(format_args!("warning: job `{name}`: {warning}"));
     }

@@ -100,8 +100,10 @@ pub fn a_child_that_is_killed_for_its_memory_is_no_success(s: &mut Scenario) {
     };
     let modest = s.job("modest", limits(json!({"command": "echo fits"})));
     assert_eq!(s.prints(&s.run(&modest)), "fits\n");
-    let jobs = [modest, s.job("plain", json!({"exec": ["true"]})), s.job("unwatched", limits(json!({"exec": ["true"]})))];
-    let are_warned = jobs.map(|job| job["warnings"].to_string().contains("[back_end_hides]"));
+    let apply = format!("CHRONO_FLOW_SERVER=http://{} {:?} apply -f - 2>&1", s.address, program());
+    let applied = s.sandbox.try_sh(&apply, &s.complete("unwatched", limits(json!({"exec": ["true"]}))).to_string()).unwrap();
+    let answers = [modest.to_string(), s.job("plain", json!({"exec": ["true"]})).to_string(), applied];
+    let are_warned = answers.map(|answer| answer.contains("[back_end_hides]"));
     assert_eq!(are_warned, [false, false, s.sandbox.backend != Backend::Docker]);
 }
 

@@ -86,8 +86,9 @@ pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
             .concerns("a worker can't tell whether the containers of these jobs have ended", jobs.clone())
             .means(&format!("{IMPACT} This concerns {}.", some_names(&jobs)))
             .advise(
-                "Check Docker or Podman on the worker, or the API server and the node of the Pod. If the command is surely gone, stop the \
-                 worker, and end its runs with `chrono-flow worker forget`.",
+                "Check the worker's back end: Docker, Podman, or the API server and the node of the Pod. If the command is surely gone and \
+                 you can't wait: drain the worker, let its other runs finish, and stop it. Then all runs that it still has end as lost \
+                 with `chrono-flow worker forget`.",
             )
     });
     processes.chain(containers).collect()

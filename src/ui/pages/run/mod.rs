@@ -240,6 +240,9 @@ fn output(page: &RunPage) -> Markup {
             @if let Some(missing) = &run.output_missing { p.more { (missing) } }
             div.sheets {
                 @match page.output {
+                    Ok(_) if run.started_at.is_none() && run.state == RunState::Lost => {
+                        p.more { "No output has arrived. The command may have run all the same." }
+                    }
                     Ok(_) if run.started_at.is_none() && run.state.is_final() => { p.more { "The run did not start, so it has no output." } }
                     Ok(sheet) => { (lines(sheet)) }
                     Err(why) => { p.more { "Can’t read the output now: " (why) } }
