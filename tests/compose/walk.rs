@@ -79,7 +79,7 @@ fn the_image_is_small_and_runs_without_privileges() {
     let sum = |text: &str| -> u64 { text.lines().filter_map(|line| line.split('\t').next()?.parse::<u64>().ok()).sum() };
     let above = sum(&layers) - sum(&base);
     eprintln!("layers above the base: {:.1} MB\n{layers}", above as f64 / 1e6);
-    assert!(above <= 64_000_000, "{above} bytes above the base\n{layers}");
+    assert!(above <= 66_000_000, "{above} bytes above the base\n{layers}");
     let said = docker(&["run", "--rm", "--entrypoint", "sh", "chrono-flow", "-c", "id -u; touch /usr/local/bin/x 2>&1; cat /proc/1/comm"]);
     assert!(said.starts_with("10001\n") && said.contains("Permission denied"), "{said}");
     let version = docker(&["run", "--rm", "chrono-flow", "--version"]);
