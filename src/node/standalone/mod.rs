@@ -135,7 +135,7 @@ async fn serve(config: StandaloneConfig, extras: Extras, guardian: Option<Waitin
     let others = TcpDial::new(credentials.clone(), watch::Sender::new(Some(cluster)).subscribe()).to(Service::Worker);
     let offers = Arc::new(Offers::new(Arc::new(ToWorkers { own: agent.as_ref().map(Arc::downgrade).unwrap_or_default(), others })));
     let peers = Arc::new(Alone { credentials: credentials.clone(), address: rpc.clone() });
-    let (engine, tasks) = driver::start(engine_config, store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
+    let (engine, mut tasks) = driver::start(engine_config, store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
     let gate = WorkerGate { engine: engine.clone(), credentials, offers };
     let _workers = port.map(|port| AbortOnDropHandle::new(tokio::spawn(port.serve(gate, cluster))));
     to_engine.0.send_replace(Some(engine.clone()));
@@ -157,7 +157,7 @@ async fn serve(config: StandaloneConfig, extras: Extras, guardian: Option<Waitin
         supervisor::say_ready();
     }
 
-    let ended = until_stop(&mut signals, agent.as_deref(), &node, tasks).await;
+    let ended = until_stop(&mut signals, agent.as_deref(), &node, &mut tasks).await;
     if let Some(agent) = &agent
         && !signals.hand_over(agent, config.execution.keep_runs_s).await
         && ended.is_ok()
@@ -180,6 +180,10 @@ async fn serve(config: StandaloneConfig, extras: Extras, guardian: Option<Waitin
         Some(Err(agent)) => agent.kill().await,
         None => {}
     }
+    // A task in the middle of a step would report the closed database as a failure.
+    tasks.retain(|task| !task.is_finished());
+    tasks.iter().for_each(JoinHandle::abort);
+    let _ = tokio::time::timeout(STOP_WAIT, futures::future::join_all(tasks)).await;
     if let Err(error) = store.close().await {
         log::warn!("the database was not closed cleanly: {error}");
     }
@@ -220,7 +224,7 @@ async fn until_stop<O: Send + 'static>(
     signals: &mut Signals,
     agent: Option<&Agent>,
     node: &consensus::Handle<O>,
-    tasks: Vec<JoinHandle<()>>,
+    tasks: &mut [JoinHandle<()>],
 ) -> Result<()> {
     let never_fails = watch::Sender::new(None);
     let fatal = agent.map_or_else(|| never_fails.subscribe(), Agent::fatal);
