@@ -64,7 +64,13 @@ impl Watch<'_> {
         let pods = objects(&self.place.namespace, "pods");
         let by_name = format!("metadata.name={}", self.place.name);
         let Some(version) = &self.version else {
-            return self.api.ask(pods.list(&ListParams::default().fields(&by_name))).await.map(|list| self.take_list(&list));
+            let list = self.api.ask(pods.list(&ListParams::default().fields(&by_name))).await?;
+            self.take_list(&list);
+            // After a restart, the time for the start may be over at once, and only an event may have the reason.
+            if matches!(self.state(), State::Pending(_)) {
+                self.events = events(self.api, self.place).await.unwrap_or_default();
+            }
+            return Ok(());
         };
         let is_pending = matches!(self.state(), State::Pending(_));
         let Some((changes, began)) = &mut self.changes else {
