@@ -109,7 +109,7 @@ impl Queue {
                 drop(end);
             })?;
         }
-        Ok(Queue { tasks, ended, name: "readers" })
+        Ok(Queue { tasks, ended, name: "pool of readers" })
     }
 
     /// Runs `work` on a thread, and waits for its result. A write may still be done after its timeout.
