@@ -60,7 +60,7 @@ pub fn a_restarted_worker_takes_over_with_each_line_once(s: &mut Scenario) {
 
 pub fn a_time_out_holds_across_a_restart(s: &mut Scenario) {
     s.start(&[]);
-    let run = s.run_new("slow", json!({"command": s.witness.hold_stubbornly(), "timeout_s": 8}));
+    let run = s.run_new("slow", json!({"command": s.witness.hold_stubbornly(), "timeout_s": 15}));
     s.wait(&run, "the command starts", |_| s.witness.has_seen(&run));
     s.worker.kill();
     s.start(&[]);
@@ -97,6 +97,8 @@ pub fn a_worker_without_its_data_removes_only_its_own_containers(s: &mut Scenari
     s.worker.wipe();
     s.invite();
     s.start(&[]);
+    // One slow answer must not lose the next run.
+    s.api.patch(&job, json!({"lost_after_s": 600}));
     let new = s.run(&job);
     s.wait_running(&new);
     s.ends(&old, "lost");

@@ -90,6 +90,11 @@ pub fn a_new_token_is_used_without_a_restart(s: &mut Scenario) {
     s.prints(&s.run_new("later", json!({"command": "true"})));
 }
 
+/// Until the new file exists, the kubelet may still undo it.
+fn wait_for_rotation(s: &Scenario, run: &str) {
+    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("cd /var/log/pods/*{run}*/*; ls 0.log.* 0.log"), "").ok());
+}
+
 pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     s.start(&[]);
     let run =
@@ -98,7 +103,7 @@ pub fn output_that_was_rotated_away_is_marked(s: &mut Scenario) {
     s.wait(&run, "the output is live", |_| s.output(&run) == "first\n");
     s.worker.stop();
     s.witness.release(&run);
-    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    wait_for_rotation(s, &run);
     s.start(&[]);
     s.wait(&run, "the output goes on", |_| s.output(&run).ends_with("last\n"));
     s.cancel(&run);
@@ -114,7 +119,7 @@ pub fn a_rotation_under_the_reader_is_marked(s: &mut Scenario) {
     let command = format!("{}; {}; {}", lines(0, 11_000), s.witness.hold(), lines(11_000, 11_010));
     let run = s.run_new("loud", json!({"command": command, "max_output_bytes": 64 << 20}));
     s.wait_running(&run);
-    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    wait_for_rotation(s, &run);
     s.witness.release(&run);
     check_whole_or_marked(&s.prints(&run), 11_010);
     assert_eq!(s.show(&run)["output_truncated"], true);
@@ -132,7 +137,7 @@ pub fn a_beginning_that_was_rotated_away_unseen_is_marked(s: &mut Scenario) {
     s.start(&[]);
     let run = s.run_new("loud", json!({"exec": ["sh", "-c", format!("sleep 10; {FLOOD}; {}; echo last", s.witness.hold())]}));
     s.wait_running(&run);
-    until("the kubelet rotates the log", || s.sandbox.try_sh(&format!("ls /var/log/pods/*{run}*/*/0.log.*"), "").ok());
+    wait_for_rotation(s, &run);
     s.admin(&with_logs);
     s.witness.release(&run);
     let output = s.prints(&run);

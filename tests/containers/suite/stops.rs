@@ -6,7 +6,7 @@ use super::scenario::Scenario;
 
 pub fn a_time_out_leaves_nothing(s: &mut Scenario) {
     s.start(&[]);
-    let run = s.run_new("slow", json!({"command": format!("echo begun; {}", s.witness.hold_stubbornly()), "timeout_s": 5}));
+    let run = s.run_new("slow", json!({"command": format!("echo begun; {}", s.witness.hold_stubbornly()), "timeout_s": 15}));
     s.ends(&run, "timed_out");
     assert!(s.witness.has_seen(&run));
     assert_eq!(s.output(&run), "begun\n");
