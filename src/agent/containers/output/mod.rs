@@ -69,7 +69,7 @@ struct Reader<'a> {
     daemon: Daemon,
 }
 
-/// What the reader knows of restarts of the daemon.
+/// Whether the daemon may have been restarted during the run.
 #[derive(Clone, Copy, PartialEq)]
 enum Daemon {
     Steady,
@@ -179,7 +179,7 @@ impl Reader<'_> {
             }
         }
         // A stream that follows can end before the last lines.
-        while let Err(fault) = self.read(false).await {
+        while let Err(fault) = self.read_to_end().await {
             if let Err(fault) = self.patience.pause(fault).await {
                 return self.transcript.gap(&fault.to_string());
             }
@@ -190,6 +190,20 @@ impl Reader<'_> {
             self.transcript.gap("Docker may have been restarted during the run, which can also drop lines above");
         } else if has_ended_in_outage && self.note.backend == Backend::Docker {
             self.transcript.gap("Docker was down near the end of the command");
+        }
+    }
+
+    /// If a kubelet breaks off, the API server ends its answer as if it were complete. So two readings must agree.
+    async fn read_to_end(&mut self) -> Result<(), Fault> {
+        self.read(false).await?;
+        let first = self.transcript.has_same_end();
+        if self.note.backend != Backend::Kubernetes || first == Some(true) {
+            return Ok(());
+        }
+        self.read(false).await?;
+        match (first, self.transcript.has_same_end()) {
+            (_, Some(true)) | (None, None) => Ok(()),
+            _ => Err(Fault::Unanswered("Kubernetes sends only a part of the log".into())),
         }
     }
 

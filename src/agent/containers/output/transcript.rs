@@ -60,6 +60,8 @@ pub struct Transcript {
     beginning: Beginning,
     /// Those of the current reading. None before its first entry.
     cursors: Option<[Cursor; 2]>,
+    /// Those of the position, before the current reading.
+    known_end: [Cursor; 2],
     mask: Option<Mask>,
     /// The last process has stored so many bytes beyond its position.
     surplus: u64,
@@ -70,7 +72,16 @@ impl Transcript {
     pub fn new(position: Position, stored_bytes: u64, beginning: Beginning, secrets: Vec<Vec<u8>>) -> Transcript {
         let mask = Mask::resume(secrets, MaskState::default());
         let surplus = stored_bytes.saturating_sub(position.bytes);
-        let mut transcript = Transcript { files: Files::default(), position, beginning, cursors: None, mask, surplus, parts: Vec::new() };
+        let mut transcript = Transcript {
+            files: Files::default(),
+            position,
+            beginning,
+            cursors: None,
+            known_end: position.cursors,
+            mask,
+            surplus,
+            parts: Vec::new(),
+        };
         if stored_bytes < position.bytes {
             transcript.position.bytes = stored_bytes;
             transcript.gap("the worker has lost it in a restart");
@@ -85,6 +96,7 @@ impl Transcript {
     /// Begins a reading, and returns its Unix time. It overlaps the last one, which proves that nothing lies between them.
     pub fn reopen(&mut self) -> Option<i64> {
         self.cursors = None;
+        self.known_end = self.position.cursors;
         // Docker gives all pieces of a long line the time of the first.
         let open_lines = self.position.cursors.iter().zip(self.position.is_within_line).filter(|(_, is_within)| *is_within);
         open_lines.map(|((at_ns, _), _)| *at_ns).min().or(self.latest_ns()).map(|at_ns| at_ns / SECOND_NS - 1)
@@ -143,6 +155,11 @@ impl Transcript {
                 self.keep(entry.stream, &shown);
             }
         }
+    }
+
+    /// Whether this reading has ended where the earlier ones did. None if it was empty. For a log with one stream.
+    pub fn has_same_end(&self) -> Option<bool> {
+        self.cursors.map(|cursors| cursors == self.known_end)
     }
 
     /// Ends the last reading. `was_followed`: the one before it lasted to the end of the container.
@@ -222,6 +239,15 @@ mod tests {
                 stored += &read(&mut transcript(position, &stored, Beginning::Assumed), &LOG);
                 assert_eq!(stored, "one\none\na ***\nset back\nend", "{saved}, {crash}");
             }
+        }
+    }
+
+    #[test]
+    fn only_two_readings_that_agree_show_the_end() {
+        let mut transcript = transcript(Position::default(), "", Beginning::Assumed);
+        for (part, is_same) in [(0..2, Some(false)), (0..1, Some(false)), (0..6, Some(false)), (0..0, None), (2..6, Some(true))] {
+            read(&mut transcript, &LOG[part]);
+            assert_eq!(transcript.has_same_end(), is_same);
         }
     }
 
