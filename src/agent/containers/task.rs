@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::runs::{ContainerEvent, ContainerStage};
+use chrono_flow_model::containers::Backend;
 use chrono_flow_model::{UnixMs, failpoint};
 use chrono_flow_platform::os::clock;
 
@@ -66,6 +67,7 @@ impl Task {
             timeout_s: note.timeout_s,
             kill_grace_s: note.kept.job.kill_grace_s,
             lost_after_s: note.kept.job.lost_after_s,
+            stops_directly: note.backend != Backend::Kubernetes,
         };
         let mut states = shared.service.states(&place);
         let first = states.next().await.unwrap_or(State::Created);

@@ -156,7 +156,13 @@ fn refusal(accounts: Option<&Accounts>, launch: &Arc<Launch>) -> Option<(String,
 impl Note {
     fn watch(&self, now: Now, backend: &Backend) -> Phase {
         let job = &self.launch.spec;
-        let limits = Limits { start_s: 600, timeout_s: job.timeout_s, kill_grace_s: job.kill_grace_s, lost_after_s: job.lost_after_s };
+        let limits = Limits {
+            start_s: 600,
+            timeout_s: job.timeout_s,
+            kill_grace_s: job.kill_grace_s,
+            lost_after_s: job.lost_after_s,
+            stops_directly: true,
+        };
         let course = Course::new(now.wall(), self.events.clone(), limits, backend.state(now, (self.kept.run, self.kept.epoch)));
         Phase::Watching { course: Box::new(course), boot: now.wall() - now.boot_us / 1_000, has_told_start: false }
     }

@@ -56,6 +56,8 @@ pub struct Limits {
     pub timeout_s: Option<u32>,
     pub kill_grace_s: u32,
     pub lost_after_s: u32,
+    /// The answer to a stop comes from the machine of the container. Kubernetes only stores the request.
+    pub stops_directly: bool,
 }
 
 /// An order of the run table.
@@ -220,12 +222,14 @@ impl Course {
     /// The result of a course that is over. `secrets` are None if they are unknown.
     pub fn end(&self, now: UnixMs, secrets: Option<&[Vec<u8>]>) -> ContainerEnd {
         let cause = self.events.halt.as_ref().map(|halt| halt.cause.clone());
+        let was_killed = self.limits.stops_directly && self.has_sigterm && matches!(self.last_call, Some((Call::Kill, _)));
         match (&self.state, cause) {
             (State::Exited(exited), cause) => self.end_by_exit(now, exited, cause, secrets),
             (State::NeverRan(why) | State::Removed(why), None) if self.events.started_at.is_some() => ContainerEnd::lost(now, why.clone()),
             (State::NeverRan(_), Some(Cause::Ending(why))) => ContainerEnd::stopped(now, why),
             (State::NeverRan(_), Some(Cause::NoStart(why))) => ContainerEnd::failed(now, why),
             (State::NeverRan(why), None) | (State::Killed(why), _) => ContainerEnd::failed(now, why.clone()),
+            (State::Removed(_), Some(Cause::Ending(why))) if was_killed => ContainerEnd::stopped(now, why),
             (State::Removed(why), _) => ContainerEnd::lost(now, why.clone()),
             _ => {
                 let why = self.doubt().map(|(_, why)| why).unwrap_or_default();

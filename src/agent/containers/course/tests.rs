@@ -9,7 +9,7 @@ fn at(seconds: i64) -> UnixMs {
 }
 
 fn course(first: State) -> Course {
-    let limits = Limits { start_s: 20, timeout_s: Some(60), kill_grace_s: 10, lost_after_s: 100 };
+    let limits = Limits { start_s: 20, timeout_s: Some(60), kill_grace_s: 10, lost_after_s: 100, stops_directly: true };
     Course::new(at(0), Events::due_at(at(0)), limits, first)
 }
 
@@ -99,4 +99,18 @@ fn a_run_that_the_ledger_has_closed_waits_for_no_proof() {
     let mut course = course(State::Unknown("gone".into()));
     course.decide(at(1), Some(Stop { why: Ending::GivenUp, grace_ms: 0 }));
     assert!(course.is_over(at(1)));
+}
+
+/// Podman keeps no exit code if a container takes more than 5 seconds to die.
+#[test]
+fn a_container_that_the_worker_has_killed_needs_no_exit_code() {
+    for (now, is_direct, ending) in [(69, true, Ending::ContainerLost), (70, true, Ending::TimedOut), (70, false, Ending::ContainerLost)] {
+        let mut course = course(RUNNING);
+        course.limits.stops_directly = is_direct;
+        course.decide(at(60), None);
+        course.done(Call::Terminate);
+        course.decide(at(now), None);
+        course.see(at(76), State::Removed("no exit code".into()));
+        assert_eq!(course.end(at(76), None).ending, Some(ending));
+    }
 }
