@@ -59,7 +59,9 @@ pub fn explain(image: &str, has_login: bool, error: &str) -> PullFailure {
     let is_denied = says(&["unauthorized", "access denied", "denied:", "is denied", "forbidden", "credentials", "authoriz", "authentica"]);
     let is_unreachable = says(&["timeout", "deadline", "connection re", "dial tcp", "eof"]);
     let is_overloaded = says(&["too many", "toomanyrequests", "unavailable", "bad gateway", "internal server error"]);
-    let what = if is_unreachable || is_overloaded {
+    // The garbage collection of containerd can take parts of a pull.
+    let was_collected = says(&["parent snapshot ", "content digest ", " lease "]);
+    let what = if is_unreachable || is_overloaded || was_collected {
         return PullFailure::Passing(format!("can't pull the image `{image}`: {error}"));
     } else if says(&["no match for platform", "no matching manifest", "no image found in"]) {
         format!("the image `{image}` is not made for the platform of this machine")
@@ -100,6 +102,14 @@ mod tests {
             assert_eq!(read(config, image).as_deref(), Some(password));
         }
         assert_eq!((read(config, "r.example.org/a"), read(config, "empty.example/a")), (None, None));
+    }
+
+    #[test]
+    fn a_part_that_the_machine_has_just_removed_is_no_missing_image() {
+        for part in ["parent snapshot sha256:1 does not exist", "content digest sha256:1", "lease does not exist"] {
+            assert!(matches!(explain("a", false, &format!("failed to pull and unpack: {part}: not found")), PullFailure::Passing(_)));
+        }
+        assert!(matches!(explain("a:snapshot", false, "manifest for a:snapshot not found"), PullFailure::Final(_)));
     }
 
     #[test]

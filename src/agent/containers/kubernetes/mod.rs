@@ -178,8 +178,11 @@ impl Service for Kubernetes {
         let mut places = Vec::from_iter(self.list_in(&self.namespace, owner).await?);
         let others = self.other_namespaces.locked().clone();
         for namespace in others {
-            // A team may have deleted its namespace. That must not stop the runs of others.
-            places.extend(self.list_in(&namespace, owner).await.unwrap_or_default());
+            match self.list_in(&namespace, owner).await {
+                // A team may have deleted its namespace. That must not stop the runs of others.
+                Err(Fault::Missing(_) | Fault::Refused(_)) => {}
+                listed => places.extend(listed?),
+            }
         }
         Ok(places)
     }
