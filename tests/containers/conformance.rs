@@ -14,7 +14,7 @@ use chrono_flow_test_support::wait::now_ms;
 
 use crate::sandbox::{Backend, Sandbox, inside};
 use crate::suite::scenario::{Scenario, Shared};
-use crate::suite::{faults, images, jobs, pods, rules, stops};
+use crate::suite::{answers, faults, images, jobs, pods, rules, stops};
 
 const SCENARIOS_AT_ONCE: usize = 10;
 /// The calls of Podman wait for one lock, so more scenarios only make them time out.
@@ -63,6 +63,10 @@ fn cases_of(backend: Backend) -> Vec<Case> {
             rules::only_a_template_of_the_folder_gives_an_account_or_a_volume,
         ],
         Backend::Docker | Backend::Podman => cases![
+            answers::a_broken_copy_of_the_values_is_not_believed,
+            answers::a_passing_refusal_before_the_start_fails_no_run,
+            answers::a_refused_removal_is_no_proof_of_the_end,
+            jobs::a_killed_child_counts_also_without_a_limit_of_the_job,
             faults::a_container_that_somebody_else_ends_is_no_success,
             rules::a_job_gets_only_the_allowed_mounts,
             faults::a_container_that_is_pruned_before_its_turn_is_made_again,

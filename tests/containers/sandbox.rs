@@ -58,6 +58,14 @@ impl Sandbox {
         self.backend.title().to_lowercase()
     }
 
+    pub fn socket(&self) -> Option<&'static str> {
+        match self.backend {
+            Backend::Docker => Some("/run/docker.sock"),
+            Backend::Podman => Some("/run/podman/podman.sock"),
+            Backend::Kubernetes => None,
+        }
+    }
+
     /// Runs a line of bash, which must succeed. Returns its output.
     #[track_caller]
     pub fn sh(&self, line: &str) -> String {
@@ -84,10 +92,9 @@ impl Sandbox {
     /// Reads from the API of the back end, as its admin.
     #[track_caller]
     pub fn get(&self, path: &str) -> Value {
-        let server = match self.backend {
-            Backend::Docker => "--unix-socket /run/docker.sock http://localhost".to_owned(),
-            Backend::Podman => "--unix-socket /run/podman/podman.sock http://localhost".to_owned(),
-            Backend::Kubernetes => format!("--cacert $SANDBOX/ca.crt --cert $SANDBOX/tls.crt --key $SANDBOX/tls.key https://{NODE}:6443"),
+        let server = match self.socket() {
+            Some(socket) => format!("--unix-socket {socket} http://localhost"),
+            None => format!("--cacert $SANDBOX/ca.crt --cert $SANDBOX/tls.crt --key $SANDBOX/tls.key https://{NODE}:6443"),
         };
         // Podman's list fails if a container is removed meanwhile.
         serde_json::from_str(&self.sh(&format!("curl -gfsS --retry 5 {server}'{path}'"))).unwrap()

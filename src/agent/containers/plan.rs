@@ -27,6 +27,17 @@ const PASS_ON_SIGTERM: &str = r#"stop() {
   exit $((code ? code : 143))
 }
 trap "stop 2>/dev/null" TERM; "$@" & wait $!"#;
+/// Podman does not report that the kernel has killed a child, and containerd can report it too late. The container's control group counts
+/// that, in version 2 or 1. Only for a container with its own group. If the count does not begin at 0, it is that of others.
+pub const FAIL_AFTER_MEMORY_KILL: &str = r#"was_killed() {
+  for file in memory.events memory/memory.oom_control; do
+    while read -r line; do case $line in "oom_kill "[1-9]*) return 0; esac; done </sys/fs/cgroup/$file
+  done
+  return 1
+}
+(was_killed) 2>/dev/null ||
+  trap 'if was_killed 2>/dev/null; then echo "chrono-flow: the kernel has killed a process for its memory" >&2; exit 137; fi' EXIT
+"#;
 
 /// The address of a container.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use tokio::sync::watch;
 
+use crate::runs::Limit;
 use chrono_flow_model::{Stream, UnixMs};
 
 use super::plan::{ContainerPlan, Place};
@@ -90,6 +91,15 @@ pub enum Interruption {
     Memory(String),
     Deadline,
     Outside(String),
+}
+
+impl Interruption {
+    /// For an exit whose cause the back end does not name.
+    pub fn guess(code: i64, has_memory_limit: bool) -> Option<Interruption> {
+        const EXIT_BY_SIGKILL: i64 = 137;
+        let why = || Interruption::Memory(format!("it was killed: by somebody, or because {} or another limit", Limit::Memory.error()));
+        (has_memory_limit && code == EXIT_BY_SIGKILL).then(why)
+    }
 }
 
 /// A piece of a log.

@@ -131,6 +131,7 @@ impl Shared {
         }
         places.retain(|place| !self.known.borrow().contains_key(&place.name));
         let mut are_gone = true;
+        let mut result = Ok(());
         for place in places {
             match self.service.remove(&place).await {
                 Ok(is_gone) => {
@@ -138,9 +139,10 @@ impl Shared {
                     are_gone &= is_gone;
                 }
                 Err(Fault::Refused(why)) => log::warn!("can't remove the container {}: {why}", place.name),
-                Err(fault) => return Err(fault),
+                Err(fault) => result = Err(fault),
             }
         }
+        result?;
         self.has_swept.send_modify(|has_swept| *has_swept |= are_gone);
         Ok(())
     }

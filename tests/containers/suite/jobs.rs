@@ -3,11 +3,13 @@
 use chrono_flow_test_support::program;
 use serde_json::{Value, json};
 
-use super::scenario::{LOGIN, Scenario};
+use super::scenario::{LOGIN, Scenario, name_of};
 use crate::sandbox::{Backend, until};
 
 /// The output of billing/report, of 1,000 bytes each.
 const LINES: usize = 36_000;
+/// The shell around a command says this. The report of a back end can come too late.
+const KILLED: &str = "the kernel has killed a process for its memory";
 const GAP: &str = "output may be missing";
 
 pub fn one_file_runs_unchanged(s: &mut Scenario) {
@@ -87,11 +89,12 @@ pub fn too_little_memory_is_named(s: &mut Scenario) {
 
 pub fn a_child_that_is_killed_for_its_memory_is_no_success(s: &mut Scenario) {
     s.start(&[]);
-    let command = format!("{}; dd if=/dev/zero bs=200M count=1 | gzip >/dev/null; sleep 3", s.witness.hold());
+    let command = format!("{}; dd if=/dev/zero bs=200M count=1 | gzip >/dev/null", s.witness.hold());
     let run = s.run_new("greedy", json!({"command": command, "memory_max_bytes": 32 << 20}));
     s.wait_running(&run);
     s.witness.release(&run);
     s.fails(&run, "exceeded `memory_max_bytes`");
+    assert!(s.output(&run).contains(KILLED));
 
     let limits = |mut job: Value| {
         job["memory_max_bytes"] = json!(32 << 20);
@@ -105,6 +108,17 @@ pub fn a_child_that_is_killed_for_its_memory_is_no_success(s: &mut Scenario) {
     let answers = [modest.to_string(), s.job("plain", json!({"exec": ["true"]})).to_string(), applied];
     let are_warned = answers.map(|answer| answer.contains("[back_end_hides]"));
     assert_eq!(are_warned, [false, false, s.sandbox.backend != Backend::Docker]);
+}
+
+/// A limit from outside stands for a machine that runs out of memory.
+pub fn a_killed_child_counts_also_without_a_limit_of_the_job(s: &mut Scenario) {
+    s.start(&[]);
+    let run = s.run_new("greedy", json!({"command": format!("{}; dd if=/dev/zero bs=200M count=1 | gzip >/dev/null", s.witness.hold())}));
+    s.wait_running(&run);
+    s.admin(&format!("update --memory 32m --memory-swap 32m {}", name_of(&s.objects(&run)[0])));
+    s.witness.release(&run);
+    s.ends(&run, "failed");
+    assert!(s.output(&run).contains(KILLED));
 }
 
 /// With cgroup v1, rootless Podman accepts a limit, and ignores it.

@@ -1,5 +1,6 @@
 //! The scenarios of `conformance`, by topic. `scenario` has their surroundings.
 
+pub mod answers;
 pub mod faults;
 pub mod images;
 pub mod jobs;

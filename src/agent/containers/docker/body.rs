@@ -3,23 +3,12 @@
 use bollard::models::{self, ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, MountBindOptions, MountType};
 use rustix::process::geteuid;
 
-use crate::containers::plan::{ContainerPlan, JOB_LABEL};
+use crate::containers::plan::{ContainerPlan, FAIL_AFTER_MEMORY_KILL, JOB_LABEL};
 use chrono_flow_model::containers::{Backend, ContainerRules, Mount};
 
 use super::socket::Abilities;
 
 const CPU_PERIOD_US: i64 = 100_000;
-/// Podman does not report that the kernel has killed a child. The container's control group counts that, in version 2 or 1.
-/// Only a container with a limit surely has its own group. If the count does not begin at 0, it is that of others.
-const FAIL_AFTER_MEMORY_KILL: &str = r#"was_killed() {
-  for file in memory.events memory/memory.oom_control; do
-    while read -r line; do case $line in "oom_kill "[1-9]*) return 0; esac; done </sys/fs/cgroup/$file
-  done
-  return 1
-}
-(was_killed) 2>/dev/null ||
-  trap 'if was_killed 2>/dev/null; then echo "chrono-flow: the kernel has killed a process for its memory" >&2; exit 137; fi' EXIT
-"#;
 
 /// The error names a field that the daemon can't honour.
 pub fn of(plan: &ContainerPlan, rules: &ContainerRules, abilities: &Abilities) -> Result<ContainerCreateBody, String> {
@@ -44,11 +33,7 @@ pub fn of(plan: &ContainerPlan, rules: &ContainerRules, abilities: &Abilities) -
     let labels = plan.labels().into_iter().chain([(JOB_LABEL, job.name.to_string())]);
     Ok(ContainerCreateBody {
         image: Some(plan.image.to_string()),
-        entrypoint: plan.entry_point(if rules.backend == Backend::Podman && job.memory_max_bytes.is_some() {
-            FAIL_AFTER_MEMORY_KILL
-        } else {
-            ""
-        }),
+        entrypoint: plan.entry_point(if abilities.limits_memory { FAIL_AFTER_MEMORY_KILL } else { "" }),
         cmd: plan.arguments(),
         env: Some(plan.env.iter().map(|variable| format!("{}={}", variable.name, variable.value)).collect()),
         working_dir: job.working_dir.as_deref().map(str::to_owned),

@@ -32,8 +32,13 @@ pub fn of(plan: &ContainerPlan) -> io::Result<Vec<u8>> {
 /// The file in the beginning of an archive. Of one that is too large, it returns one byte too many.
 pub fn values(archive: &[u8]) -> io::Result<Vec<u8>> {
     let mut archive = Archive::new(archive);
-    let file = archive.entries()?.next().transpose()?.filter(|entry| entry.header().entry_type().is_file());
+    let incomplete = || io::Error::other("the daemon has sent no complete copy of it");
+    let file = archive.entries()?.next().ok_or_else(incomplete)??;
+    if !file.header().entry_type().is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let size = file.size().min(VALUES_BYTES_MAX as u64 + 1);
     let mut bytes = Vec::new();
-    file.ok_or_else(|| io::Error::other("it is not a regular file"))?.take(VALUES_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    file.take(size).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 == size { Ok(bytes) } else { Err(incomplete()) }
 }

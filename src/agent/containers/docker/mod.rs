@@ -37,6 +37,8 @@ use socket::Socket;
 const WRITTEN_AFTER_MS: i64 = 1_500;
 /// With more at once, a busy daemon answers too late, and the repeated calls keep it busy.
 const CREATIONS_MAX: usize = 4;
+/// A daemon takes the name before it shows the container. And `image prune` can come between the pull and the creation.
+const PASSING_REFUSALS: [&str; 2] = ["is already in use", "no such image"];
 
 pub struct Docker {
     socket: Socket,
@@ -101,10 +103,12 @@ impl Service for Docker {
         let options = CreateContainerOptions { name: Some(name.clone()), ..Default::default() };
         if let Err(fault) = self.socket.make(daemon.api.create_container(Some(options), body)).await {
             // An earlier try may have made it. Podman has no status for a name that is in use.
-            if state::look(&self.socket, name).await? != State::Created {
-                return Err(fault);
+            let why = fault.to_string();
+            match state::look(&self.socket, name).await? {
+                State::Created => self.delete(&plan.place, false).await?,
+                State::Removed(_) if PASSING_REFUSALS.iter().any(|sign| why.to_lowercase().contains(sign)) => return Err(Fault::Busy(why)),
+                _ => return Err(fault),
             }
-            self.delete(&plan.place, false).await?;
             return Err(Fault::Busy("creating its container anew".into()));
         }
         // The daemon unpacks as root, and a link in the image can lead a mount to this place.
@@ -181,7 +185,12 @@ impl Service for Docker {
     }
 
     async fn remove(&self, place: &Place) -> Result<bool, Fault> {
-        self.delete(place, true).await.map(|()| true)
+        match self.delete(place, true).await {
+            Err(Fault::Refused(why)) if state::has_processes(&self.socket, &place.name).await? => {
+                Err(Fault::Busy(format!("can't remove the container {}, which still runs: {why}", place.name)))
+            }
+            other => other.map(|()| true),
+        }
     }
 
     async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {

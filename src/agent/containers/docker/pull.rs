@@ -13,11 +13,12 @@ use crate::containers::service::{Fault, Progress, found};
 use chrono_flow_model::Pull;
 use chrono_flow_model::containers::{Backend, Image};
 
-use super::socket::Socket;
+use super::socket::{Socket, insist};
 
 pub async fn provide(socket: &Socket, plan: &ContainerPlan, progress: &Progress) -> Result<(), Fault> {
     let image = plan.image.to_string();
-    let cached = found(socket.ask(socket.connect().await?.api.inspect_image(&image, None::<InspectImageOptions>)).await)?;
+    let api = socket.connect().await?.api;
+    let cached = found(insist(|| socket.ask(api.inspect_image(&image, None::<InspectImageOptions>))).await)?;
     // Podman finds an image by its digest alone, whatever name stands before it.
     let is_named = |names: &Vec<String>| !image.contains('@') || names.iter().any(|name| Image::parse(name).as_ref() == Ok(&plan.image));
     let digests = cached.map(|cached| cached.repo_digests.unwrap_or_default()).filter(is_named);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bollard::errors::Error;
 use bollard::models::{SystemInfoCgroupDriverEnum, SystemInfoCgroupVersionEnum};
 
-use crate::containers::service::{ASK_WAIT, Fault, MAKE_WAIT};
+use crate::containers::service::{AGAIN, ASK_WAIT, Fault, MAKE_WAIT};
 use chrono_flow_model::containers::Backend;
 use chrono_flow_platform::os::lock::Locked;
 
@@ -35,6 +35,15 @@ pub struct Abilities {
     pub limits_memory: bool,
     pub limits_cpu: bool,
     pub limits_processes: bool,
+}
+
+/// Believes a refusal only the second time. Podman reads containers and images without a lock, so a clean-up can come between.
+pub async fn insist<T, F: Future<Output = Result<T, Fault>>>(read: impl Fn() -> F) -> Result<T, Fault> {
+    match read().await {
+        Err(Fault::Refused(_)) => tokio::time::sleep(AGAIN).await,
+        other => return other,
+    }
+    read().await
 }
 
 impl Socket {
@@ -84,7 +93,7 @@ impl Socket {
     pub fn fault(&self, error: Error) -> Fault {
         let title = self.backend.title();
         // After an upgrade, the daemon may need another version of the API.
-        if !matches!(error, Error::DockerResponseServerError { status_code: 401.., .. }) {
+        if !matches!(error, Error::DockerResponseServerError { status_code: 401.., .. } | Error::RequestTimeoutError) {
             self.daemon.locked().take();
         }
         let unreachable = |why: &str| Fault::Busy(format!("can't reach {title} at {}: {why}", self.path));

@@ -12,14 +12,13 @@ use crate::containers::plan::values_path;
 use crate::containers::service::{AGAIN, Exited, Fault, Interruption, State, found};
 use crate::runs::Limit;
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::containers::{Backend, Image};
+use chrono_flow_model::containers::Image;
 
 use super::files;
-use super::socket::Socket;
+use super::socket::{Socket, insist};
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 const LOOK_PAUSE_MIN: Duration = Duration::from_millis(50);
-const EXIT_BY_SIGKILL: i32 = 137;
 
 pub fn watch<'a>(socket: &'a Socket, name: &'a str) -> BoxStream<'a, State> {
     let exit = move || async move { socket.connect().await.ok()?.api.wait_container(name, None).next().await.map(drop) };
@@ -58,21 +57,25 @@ pub async fn look(socket: &Socket, name: &str) -> Result<State, Fault> {
     let has_limit = container.host_config.as_ref().is_some_and(|host| host.memory.is_some_and(|bytes| bytes > 0));
     let interruption = if state.oom_killed == Some(true) {
         Some(Interruption::Memory(if has_limit { Limit::Memory } else { Limit::WorkerMemory }.error().into()))
-    } else if has_limit && code == EXIT_BY_SIGKILL && socket.backend == Backend::Podman {
-        Some(Interruption::Memory(format!("it was killed, probably because {}. Podman does not say why", Limit::Memory.error())))
     } else if finished_at.is_none() || code < 0 || state.status == Some(Status::CREATED) {
         // After a reboot, Podman shows the exit code 0.
         return Ok(State::Removed(format!("{} has lost the result of its container, perhaps in a reboot", socket.backend.title())));
     } else {
-        None
+        Interruption::guess(code.into(), has_limit)
     };
     let (values, image_digest) = tokio::try_join!(values(socket, &api, name), digest(socket, &api, &container))?;
     let finished_at = finished_at.unwrap_or(started_at);
     Ok(State::Exited(Box::new(Exited { code, started_at, finished_at, interruption, values, image_digest })))
 }
 
+/// Unlike `look`, this is false for a container that hangs in its removal.
+pub async fn has_processes(socket: &Socket, name: &str) -> Result<bool, Fault> {
+    let container = found(socket.ask(socket.connect().await?.api.inspect_container(name, None)).await)?;
+    Ok(container.and_then(|it| it.state).is_some_and(|state| state.running == Some(true) || state.status == Some(Status::STOPPING)))
+}
+
 async fn values(socket: &Socket, api: &bollard::Docker, name: &str) -> Result<Result<Vec<u8>, String>, Fault> {
-    let download = async {
+    let download = || async {
         let mut chunks = api.download_from_container(name, Some(DownloadFromContainerOptions { path: values_path() }));
         let mut archive = Vec::new();
         while archive.len() < files::VALUES_ARCHIVE_BYTES_MAX
@@ -82,8 +85,10 @@ async fn values(socket: &Socket, api: &bollard::Docker, name: &str) -> Result<Re
         }
         Ok(archive)
     };
-    match socket.make(download).await {
-        Ok(archive) => Ok(files::values(&archive).map_err(|error| error.to_string())),
+    // Podman sends its status first, so a copy that fails is only shorter.
+    let read = || async { files::values(&socket.make(download()).await?).map_err(|error| Fault::Refused(error.to_string())) };
+    match insist(read).await {
+        Ok(bytes) => Ok(Ok(bytes)),
         Err(Fault::Missing(why) | Fault::Refused(why)) => Ok(Err(why)),
         Err(fault) => Err(fault),
     }
@@ -92,7 +97,7 @@ async fn values(socket: &Socket, api: &bollard::Docker, name: &str) -> Result<Re
 /// The digest in the registry of the image. Without one, its id.
 async fn digest(socket: &Socket, api: &bollard::Docker, container: &ContainerInspectResponse) -> Result<Option<String>, Fault> {
     let Some(id) = container.image.as_deref().map(|id| id.trim_start_matches("sha256:")) else { return Ok(None) };
-    let names = match socket.ask(api.inspect_image(id, None::<InspectImageOptions>)).await {
+    let names = match insist(|| socket.ask(api.inspect_image(id, None::<InspectImageOptions>))).await {
         Err(Fault::Missing(_) | Fault::Refused(_)) => Vec::new(),
         other => other?.repo_digests.unwrap_or_default(),
     };

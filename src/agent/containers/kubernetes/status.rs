@@ -130,8 +130,8 @@ fn interruption(pod: &Value, end: &Value, finished_at: UnixMs) -> Option<Interru
     // The deadline of 1 second is the worker's own request, whose cause it knows.
     let deadline_ms = Some(ms(&pod["spec"]["activeDeadlineSeconds"])).filter(|ms| *ms > 1000);
     let is_disrupted = with(&status["conditions"], "type", "DisruptionTarget")["status"] == "True";
+    let limit = with(&pod["spec"]["containers"], "name", own_name(pod))["resources"]["limits"]["memory"].as_str();
     if end["reason"] == "OOMKilled" {
-        let limit = with(&pod["spec"]["containers"], "name", own_name(pod))["resources"]["limits"]["memory"].as_str();
         let exceeded = limit.map(|limit| format!("{} or the limit of its Pod template ({limit})", Limit::Memory.error()));
         Some(Interruption::Memory(exceeded.unwrap_or_else(|| "its node ran out of memory, so the kernel killed it".into())))
     } else if status["reason"] == "DeadlineExceeded" {
@@ -139,7 +139,7 @@ fn interruption(pod: &Value, end: &Value, finished_at: UnixMs) -> Option<Interru
     } else if has_met(deleted_at) || is_disrupted || !status["reason"].is_null() {
         Some(Interruption::Outside(format!("{} while the command was running", failure(pod))))
     } else {
-        None
+        Interruption::guess(end["exitCode"].as_i64()?, limit.is_some())
     }
 }
 
