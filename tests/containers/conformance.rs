@@ -57,6 +57,7 @@ fn cases_of(backend: Backend) -> Vec<Case> {
             pods::output_that_was_rotated_away_is_marked,
             pods::a_beginning_that_was_rotated_away_unseen_is_marked,
             pods::a_rotation_under_the_reader_is_marked,
+            pods::an_end_that_the_node_has_lost_is_marked,
             pods::a_misspelt_field_of_a_template_is_named,
             pods::a_sidecar_does_not_keep_the_run_open,
             pods::a_new_token_is_used_without_a_restart,

@@ -27,6 +27,7 @@ pub struct Note {
     pub timeout_s: Option<u32>,
     /// The variables whose values are masked.
     pub secret_names: Vec<String>,
+    /// Then its log has a last line too.
     pub has_first_line: bool,
     /// Stands for the image and the login.
     pub pull_key: Uuid,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::guardian::script_name;
 use crate::runs::Launch;
 use chrono_flow_model::containers::{Container, Image, OWN_DIR};
-use chrono_flow_model::{Action, ClusterId, Epoch};
+use chrono_flow_model::{Action, ClusterId, Epoch, RunId};
 
 use super::registry::Credentials;
 
@@ -50,6 +50,11 @@ pub struct Place {
 /// With the epoch, a run that has moved does not meet the container that its last worker has prepared.
 pub fn name_of(cluster: ClusterId, launch: &Launch, epoch: Epoch) -> String {
     format!("chrono-{:08x}-{}-{}-{epoch}", cluster.0.as_fields().0, launch.run, launch.origin.attempt)
+}
+
+/// The end of a log whose end can get lost. It has the id, because a command may print the log of another run.
+pub fn last_line(run: RunId) -> String {
+    format!("chrono-flow: the run {run} ends\n")
 }
 
 pub fn values_path() -> String {
@@ -100,12 +105,13 @@ impl ContainerPlan {
         self.launch.spec.command.is_some() && self.launch.spec.shell.is_none()
     }
 
-    /// None for that of the image. If the job runs in sh, `prelude` runs first.
-    pub fn entry_point(&self, prelude: &str) -> Option<Vec<String>> {
+    /// None for that of the image. If the job runs in sh, `prelude` runs first, and `postlude` after a command that nobody has stopped.
+    pub fn entry_point(&self, prelude: &str, postlude: &str) -> Option<Vec<String>> {
         let job = &self.launch.spec;
         match (job.action()?, &job.shell) {
             (Action::Command(text), None) => {
-                Some(["/bin/sh", "-c", &format!("{prelude}{PASS_ON_SIGTERM}"), "sh", "/bin/sh", "-c", text].map(str::to_owned).into())
+                let script = format!("{prelude}{PASS_ON_SIGTERM}; code=$?; {postlude}exit $code");
+                Some(["/bin/sh", "-c", &script, "sh", "/bin/sh", "-c", text].map(str::to_owned).into())
             }
             (Action::Command(_), Some(shell)) => {
                 Some(shell.split_whitespace().map(str::to_owned).chain(self.script().map(|(path, _)| path)).collect())

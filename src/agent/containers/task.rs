@@ -80,7 +80,11 @@ impl Task {
                 shared.tell(note.kept.run, ContainerEvent::Started(at)).await;
             }
             if course.is_over(now()) {
-                phase.send_replace(Phase::Over { started_at: course.events.started_at, has_proof: course.has_proof() });
+                phase.send_replace(Phase::Over {
+                    started_at: course.events.started_at,
+                    has_proof: course.has_proof(),
+                    has_exited_by_itself: course.has_exited_by_itself(),
+                });
                 return (course, now());
             }
             let call = course.decide(now(), self.orders.borrow_and_update().stop);

@@ -144,6 +144,25 @@ pub fn a_beginning_that_was_rotated_away_unseen_is_marked(s: &mut Scenario) {
     assert!(output.starts_with("\n[chrono-flow: output may be missing"), "{output:.200}");
 }
 
+/// On a busy node, containerd before 1.7.29 can close a log before it has copied all output.
+pub fn an_end_that_the_node_has_lost_is_marked(s: &mut Scenario) {
+    s.start(&[]);
+    let command = format!("echo kept; {}; printf last", s.witness.hold());
+    let [whole, cut] = ["whole", "cut"].map(|name| s.run_new(name, json!({"command": command})));
+    s.wait_running(&whole);
+    s.wait_running(&cut);
+    s.worker.stop();
+    s.witness.release(&whole);
+    s.witness.release(&cut);
+    until("the Pod ends", || (s.objects(&cut)[0]["status"]["phase"] == "Succeeded").then_some(()));
+    s.sandbox.sh(&format!("sed -i '/last/,$d' /var/log/pods/*{cut}*/*/0.log"));
+    s.start(&[]);
+    assert_eq!(s.prints(&whole), "kept\nlast");
+    let output = s.prints(&cut);
+    assert!(output.starts_with("kept\n\n[chrono-flow: output may be missing"), "{output}");
+    assert_eq!(s.show(&cut)["output_truncated"], true);
+}
+
 pub fn a_misspelt_field_of_a_template_is_named(s: &mut Scenario) {
     s.set_template(&s.folder, "default", json!({"containers": [{"volumeMount": []}]}));
     s.start(&[]);

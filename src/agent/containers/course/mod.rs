@@ -214,6 +214,10 @@ impl Course {
         matches!(self.state, State::Exited(_) | State::NeverRan(_) | State::Killed(_) | State::Removed(_))
     }
 
+    pub fn has_exited_by_itself(&self) -> bool {
+        self.events.halt.is_none() && matches!(&self.state, State::Exited(exited) if exited.interruption.is_none())
+    }
+
     pub fn is_over(&self, now: UnixMs) -> bool {
         let wait_ms = if self.is_given_up || mutation::is(Mutation::EndsWithoutProof) { 0 } else { ms(self.limits.lost_after_s) };
         self.has_proof() || self.doubt().is_some_and(|(since, _)| now >= since + wait_ms)

@@ -33,7 +33,7 @@ pub fn of(plan: &ContainerPlan, rules: &ContainerRules, abilities: &Abilities) -
     let labels = plan.labels().into_iter().chain([(JOB_LABEL, job.name.to_string())]);
     Ok(ContainerCreateBody {
         image: Some(plan.image.to_string()),
-        entrypoint: plan.entry_point(if abilities.limits_memory { FAIL_AFTER_MEMORY_KILL } else { "" }),
+        entrypoint: plan.entry_point(if abilities.limits_memory { FAIL_AFTER_MEMORY_KILL } else { "" }, ""),
         cmd: plan.arguments(),
         env: Some(plan.env.iter().map(|variable| format!("{}={}", variable.name, variable.value)).collect()),
         working_dir: job.working_dir.as_deref().map(str::to_owned),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use crate::containers::plan::{ContainerPlan, FAIL_AFTER_MEMORY_KILL, FIRST_LINE, JOB_LABEL, Variable, values_path};
+use crate::containers::plan::{ContainerPlan, FAIL_AFTER_MEMORY_KILL, FIRST_LINE, JOB_LABEL, Variable, last_line, values_path};
 use crate::containers::registry;
 use chrono_flow_model::Pull;
 
@@ -94,7 +94,8 @@ fn fill_container(container: &mut Value, plan: &ContainerPlan) -> Result<(), Str
         (Pull::Missing, false) | (Pull::Always, _) => "Always",
     });
     // With one pipe, no error message overtakes the first line.
-    if let Some(words) = plan.entry_point(&format!("exec 2>&1; echo '{FIRST_LINE}'; {FAIL_AFTER_MEMORY_KILL}")) {
+    let prelude = format!("exec 2>&1; echo '{FIRST_LINE}'; {FAIL_AFTER_MEMORY_KILL}");
+    if let Some(words) = plan.entry_point(&prelude, &format!("echo '{}'; ", last_line(plan.launch.run).trim_end())) {
         container["command"] = words.iter().map(|word| literal(word)).collect();
         container["args"] = Value::Null;
     }

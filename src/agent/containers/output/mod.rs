@@ -15,6 +15,7 @@ use chrono_flow_model::containers::Backend;
 use chrono_flow_platform::os::clock::wall_now;
 
 use super::notes::Note;
+use super::plan::last_line;
 use super::service::{AGAIN, ASK_WAIT, Entries, Entry, Fault};
 use super::shared::{News, Shared};
 use transcript::{Beginning, Transcript};
@@ -41,7 +42,7 @@ const GATHER_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub enum Phase {
     Unstarted,
     Running(UnixMs),
-    Over { started_at: Option<UnixMs>, has_proof: bool },
+    Over { started_at: Option<UnixMs>, has_proof: bool, has_exited_by_itself: bool },
 }
 
 impl Phase {
@@ -95,7 +96,10 @@ pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watc
         Earlier::Process { stored_bytes } => (recall_secrets(shared, &note, &mut patience).await, stored_bytes),
     };
     let position = shared.notes.position(&note.place).unwrap_or_default();
-    let transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
+    let mut transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
+    if note.has_first_line {
+        transcript.expect_last_line(last_line(note.kept.run));
+    }
     let mut reader = Reader {
         shared,
         note,
@@ -190,6 +194,10 @@ impl Reader<'_> {
             self.transcript.gap("Docker may have been restarted during the run, which can also drop lines above");
         } else if has_ended_in_outage && self.note.backend == Backend::Docker {
             self.transcript.gap("Docker was down near the end of the command");
+        } else if self.transcript.lacks_last_line()
+            && matches!(*self.patience.phase.borrow(), Phase::Over { has_exited_by_itself: true, .. })
+        {
+            self.transcript.gap("the log on its node lacks the last line");
         }
     }
 

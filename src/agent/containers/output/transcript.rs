@@ -58,6 +58,8 @@ pub struct Transcript {
     files: Files,
     position: Position,
     beginning: Beginning,
+    /// The text that ends a whole log, until it has come.
+    last_line: Option<String>,
     /// Those of the current reading. None before its first entry.
     cursors: Option<[Cursor; 2]>,
     /// Those of the position, before the current reading.
@@ -76,6 +78,7 @@ impl Transcript {
             files: Files::default(),
             position,
             beginning,
+            last_line: None,
             cursors: None,
             known_end: position.cursors,
             mask,
@@ -109,6 +112,14 @@ impl Transcript {
         }
     }
 
+    pub fn expect_last_line(&mut self, text: String) {
+        self.last_line = Some(text);
+    }
+
+    pub fn lacks_last_line(&self) -> bool {
+        self.last_line.is_some()
+    }
+
     pub fn bytes(&self) -> u64 {
         self.position.bytes
     }
@@ -134,6 +145,8 @@ impl Transcript {
         if self.files.cross(entry.at_ns) || !connects {
             self.gap(self.rotation());
         }
+        // The output before it may lack a line break.
+        let own_bytes = self.last_line.take_if(|text| entry.bytes.ends_with(text.as_bytes())).map_or(0, |text| text.len());
         let index = usize::from(entry.stream == Stream::Stderr);
         let cursor = &mut self.cursors.get_or_insert_default()[index];
         // If the clock was set back, the latest time goes on counting.
@@ -146,7 +159,7 @@ impl Transcript {
         let known = if stored.0 == at_ns { stored.1.saturating_sub(before) } else { 0 };
         *stored = *cursor;
         self.position.is_within_line[index] = !entry.bytes.ends_with(b"\n");
-        let new = &entry.bytes[known as usize..];
+        let new = entry.bytes.get(known as usize..entry.bytes.len() - own_bytes).unwrap_or_default();
         match &mut self.mask {
             _ if is_first_line => {}
             None => self.keep(entry.stream, new),
@@ -248,6 +261,19 @@ mod tests {
         for (part, is_same) in [(0..2, Some(false)), (0..1, Some(false)), (0..6, Some(false)), (0..0, None), (2..6, Some(true))] {
             read(&mut transcript, &LOG[part]);
             assert_eq!(transcript.has_same_end(), is_same);
+        }
+    }
+
+    #[test]
+    fn the_last_line_is_hidden_and_counts_also_after_a_restart() {
+        let mut position = Position::default();
+        for (stored, new) in [("", "open"), ("open", "")] {
+            let mut transcript = transcript(position, stored, Beginning::Assumed);
+            transcript.expect_last_line("END\n".into());
+            assert!(transcript.lacks_last_line());
+            assert_eq!(read(&mut transcript, &[(1, "openEND\n")]), new);
+            assert!(!transcript.lacks_last_line());
+            position = transcript.position().unwrap();
         }
     }
 
