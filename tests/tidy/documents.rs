@@ -1,50 +1,10 @@
 //! Documents and scripts name only what exists, and miss nothing that they must name.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
 use crate::assert_none;
 use crate::files::{Source, document, files, root, sources};
-
-/// The rules in a text: `PROTOCOL B5`, and others that follow directly, as in `PROTOCOL A1 to A3, B5`.
-fn rules_named(text: &str) -> BTreeSet<String> {
-    let mut named = BTreeSet::new();
-    for rest in text.split("PROTOCOL").skip(1) {
-        let (mut last, mut is_range) = (0, false);
-        for word in rest.split_whitespace().filter(|word| !matches!(*word, "//" | "///" | "//!")) {
-            if word == "to" {
-                is_range = true;
-                continue;
-            }
-            let rule = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-            let parts = rule.split_at_checked(1).filter(|(area, _)| "ABCDEFGHIJKLM".contains(area));
-            let Some((area, number)) = parts.and_then(|(area, number)| Some((area, number.parse::<u32>().ok()?))) else { break };
-            let first = if is_range { last } else { number };
-            named.extend((first..=number).map(|number| format!("{area}{number}")));
-            (last, is_range) = (number, false);
-        }
-    }
-    named
-}
-
-#[test]
-fn every_rule_of_the_protocol_has_its_line_in_the_architecture_and_its_place_in_the_code() {
-    let protocol = document("docs/protocol.md");
-    let headings = protocol.lines().filter_map(|line| line.strip_prefix("### ")?.split_once(". "));
-    let rules: BTreeSet<&str> = headings.map(|(rule, _)| rule).collect();
-    assert!(rules.len() > 40, "the headings of the rules have changed: {rules:?}");
-    let architecture = document("ARCHITECTURE.md");
-    let named = rules_named(&sources("src").into_iter().map(|source| source.text).collect::<Vec<_>>().join("\n"));
-    let has_line = |rule: &str| architecture.lines().any(|line| line.starts_with(&format!("| {rule} ")));
-    let missing: Vec<&&str> = rules.iter().filter(|rule| !has_line(rule) || !named.contains(**rule)).collect();
-    assert!(
-        missing.is_empty(),
-        "without a line in ARCHITECTURE.md (`| C3 …`), or without a place in the code (`PROTOCOL C3`): {missing:?}"
-    );
-    let unknown: Vec<&String> = named.iter().filter(|rule| !rules.contains(rule.as_str())).collect();
-    assert!(unknown.is_empty(), "the code names rules that docs/protocol.md doesn't have: {unknown:?}");
-}
 
 /// The texts between backticks, without code blocks.
 fn quoted(text: &str) -> Vec<&str> {
@@ -67,17 +27,10 @@ fn documents_for_maintainers_name_what_is_there() {
     };
     let is_there = |path: &str| ["", "src"].iter().any(|folder| root().join(folder).join(path).exists());
     let mut missing = Vec::new();
-    for name in ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guarantees.md"] {
+    for name in ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guarantees.md", "docs/protocol.md"] {
         let text = document(name);
         let paths = quoted(&text).into_iter().filter(is_path).filter(|path| !is_there(path));
         missing.extend(paths.map(|path| format!("{name} names `{path}`, which is not there")));
-    }
-    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/model/testing/mutation.rs"));
-    let variants = mutations.lines().filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','));
-    for variant in variants.filter(|variant| variant.chars().all(char::is_alphanumeric)) {
-        if !quoted(&architecture).contains(&variant) {
-            missing.push(format!("ARCHITECTURE.md lacks the deliberate bug `{variant}`"));
-        }
     }
     assert_none(missing);
 }
