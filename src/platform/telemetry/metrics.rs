@@ -85,7 +85,7 @@ static LOG_WRITE: LazyLock<Histogram> = LazyLock::new(|| {
 });
 
 static DATABASE_WRITE: LazyLock<HistogramVec> = LazyLock::new(|| {
-    let help = "How long a transaction of the recorder takes, by lane: changes of jobs, or runs.";
+    let help = "How long a transaction of the recorder takes, by lane: changes of jobs, runs, or timers.";
     register_histogram_vec!("chrono_flow_database_write_seconds", help, &["lane"], WRITE_S.to_vec()).expect(UNIQUE)
 });
 

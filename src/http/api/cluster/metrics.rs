@@ -29,6 +29,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
     let gauges = Gauges::default();
     let told = gauges
         .process()
+        .and_then(|()| if sees_all { super::usage::register(&gauges.0) } else { Ok(()) })
         .and_then(|()| gauges.cluster(&context.engine.cluster(), &measures))
         .and_then(|()| gauges.workers(&context.engine.workers()))
         .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
@@ -212,8 +213,8 @@ impl Gauges {
         let help =
             "Whether a scheduled run is late and no later one has started, or finish_by is missed. Only the leader has metrics of jobs.";
         by_job("chrono_flow_job_overdue", help, &|job| Some(f64::from(job.is_overdue)))?;
-        by_job("chrono_flow_job_failures", "Failed runs since the last success.", &|job| Some(job.failures.into()))?;
-        by_job("chrono_flow_job_last_success_timestamp_seconds", "When a run of the job last succeeded.", &|job| at(job.last_success_at))?;
+        by_job("chrono_flow_job_failures", "Failed occurrences since the last success.", &|job| Some(job.failures.into()))?;
+        by_job("chrono_flow_job_last_success_timestamp_seconds", "When an occurrence was last done.", &|job| at(job.last_success_at))?;
         by_job("chrono_flow_job_next_run_timestamp_seconds", "When the job runs next.", &|job| at(job.next_run_at))
     }
 }
