@@ -1,4 +1,4 @@
-//! The size limit of all jobs.
+//! The size limit of all jobs, and the size of the process.
 
 use serde_json::json;
 
@@ -29,4 +29,39 @@ fn above_the_limit_jobs_can_be_paused_shrunk_and_deleted_but_not_added() {
     api.create(job(34));
     jobs[8..16].iter().for_each(|job| api.delete(job));
     assert!(!api.get("/cluster").text.contains("jobs_filling"));
+}
+
+#[test]
+fn the_metrics_of_the_process_agree_with_the_system() {
+    let before = jiff::Timestamp::now().as_second() as f64;
+    let place = Place::new();
+    let server = place.start_with(&[], &[]);
+    let metrics = server.api().get("/metrics").text;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid().as_raw_nonzero())).unwrap();
+    let number = |text: &str, name: &str| -> f64 {
+        text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()).expect(name).parse().unwrap()
+    };
+    let metric = |name: &str| number(&metrics, &format!("process_{name} "));
+    let pairs = [("resident_memory_bytes", "VmRSS:", 1024.0), ("virtual_memory_bytes", "VmSize:", 1024.0), ("threads", "Threads:", 1.0)];
+    for (name, field, unit) in pairs {
+        let ratio = metric(name) / (number(&status, field) * unit);
+        assert!((0.5..2.0).contains(&ratio), "{name}: {ratio}");
+    }
+    let after = jiff::Timestamp::now().as_second() as f64;
+    assert!((before - 1.0..=after).contains(&metric("start_time_seconds")));
+    assert!(metric("cpu_seconds_total") <= (after - before + 1.0) * metric("threads"));
+    assert!((4.0..metric("max_fds")).contains(&metric("open_fds")));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_small_server_asks_for_no_huge_pages_and_forbids_its_commands_none() {
+    let place = Place::new();
+    let server = place.start_with(&[], &[]);
+    let pid = server.pid().as_raw_nonzero().to_string();
+    let read = |pid: &str, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap();
+    let maps = read(&pid, "smaps");
+    assert_eq!(maps.lines().find(|line| line.starts_with("VmFlags:") && line.contains(" hg")), None);
+    let switch = |pid: &str| read(pid, "status").lines().find(|line| line.starts_with("THP_enabled:")).map(str::to_owned);
+    assert_eq!(switch(&pid), switch("self"));
 }

@@ -1,18 +1,21 @@
 //! The memory of this process.
 //!
 //! A process with a ledger uses mimalloc, because the allocator of the C library would take a fifth of its time. The others stay with the
-//! C library: mimalloc needs up to 20 MB more for its huge pages, and does not start under a small `memory_max_bytes`.
+//! C library: mimalloc needs more memory, and does not start under a small `memory_max_bytes`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use mimalloc::MiMalloc;
+use mimalloc::{Arena, MiMalloc, ReserveOptions, sys};
 
 /// The C library grows larger blocks without a copy, and returns them to the system when they are freed.
 const FAST_BYTES_MAX: usize = 4 << 20;
 
 /// Every process of this program reserves up to this much for a table of mimalloc. It is not in use, but counts for `RLIMIT_DATA`.
 pub const RESERVED_BYTES: u64 = 5 << 20;
+
+/// mimalloc asks for huge pages, which make a large ledger faster. But a small one would use only a part of each, so it gets small pages.
+const SMALL_PAGES_BYTES: usize = 64 << 20;
 
 static IS_FAST: AtomicBool = AtomicBool::new(false);
 
@@ -21,7 +24,25 @@ pub struct Allocator;
 
 /// Takes further memory from mimalloc. Call it before a thread starts.
 pub fn prefer_speed() {
+    begin_with_small_pages();
     IS_FAST.store(true, Ordering::Relaxed);
+}
+
+/// mimalloc fills this arena before it makes another one. Turning huge pages off for the process would pass on to the commands of jobs.
+fn begin_with_small_pages() {
+    // SAFETY: no other thread reads the option yet. The advice is for the arena's own range, and changes no content.
+    unsafe {
+        let allowed = sys::mi_option_get(sys::mi_option_allow_thp);
+        sys::mi_option_set(sys::mi_option_allow_thp, 0);
+        let arena = Arena::reserve_from_os(SMALL_PAGES_BYTES, ReserveOptions { commit: true, ..ReserveOptions::default() });
+        sys::mi_option_set(sys::mi_option_allow_thp, allowed);
+        if let Some(arena) = arena {
+            // Some systems give huge pages without being asked.
+            let mut size = 0;
+            let start = sys::mi_arena_area(arena.as_raw(), &mut size);
+            libc::madvise(start, size, libc::MADV_NOHUGEPAGE);
+        }
+    }
 }
 
 fn is_fast() -> bool {
@@ -34,7 +55,7 @@ fn is_for_mimalloc(size: usize) -> bool {
 
 fn is_of_mimalloc(block: *mut u8) -> bool {
     // SAFETY: it looks the address up in a table, and accepts any address.
-    is_fast() && unsafe { mimalloc::sys::mi_any_heap_contains(block.cast()) }
+    is_fast() && unsafe { sys::mi_any_heap_contains(block.cast()) }
 }
 
 // SAFETY: each method passes its arguments on, and a block returns to the allocator that it came from.
