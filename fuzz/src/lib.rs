@@ -2,8 +2,11 @@
 //!
 //! libFuzzer calls them through `fuzz_targets/`. `tests/fuzz` calls them with the corpus and with random changes of it.
 
+pub mod callers;
 pub mod consensus_frame;
+pub mod containers;
 pub mod documents;
+pub mod holidays;
 pub mod importers;
 pub mod job_json;
 pub mod ledger_entry;
@@ -19,9 +22,12 @@ pub mod worker_orders;
 pub type Target = fn(&[u8]);
 
 /// By name. This is also the name of the folder with the corpus.
-pub const TARGETS: [(&str, Target); 12] = [
+pub const TARGETS: [(&str, Target); 15] = [
+    ("callers", callers::run),
     ("consensus_frame", consensus_frame::run),
+    ("containers", containers::run),
     ("documents", documents::run),
+    ("holidays", holidays::run),
     ("importers", importers::run),
     ("job_json", job_json::run),
     ("ledger_entry", ledger_entry::run),

@@ -10,6 +10,7 @@ use super::output::spool::SpoolFile;
 use super::recover::Past;
 use super::runs::Record;
 
+pub use super::containers::fuzz::{read_login, read_pod_log};
 pub use chrono_flow_model::flows::values::{are_valid as are_valid_values, parse as read_values};
 
 /// Reads the frames after the header of a journal file, and combines their records. Returns the number of records.

@@ -112,6 +112,21 @@ fn imports_of_any_bytes_say_whether_they_are_complete() {
 }
 
 #[test]
+fn calls_of_any_bytes_need_the_key_and_their_values_stay_values() {
+    fuzz("callers", 20_000);
+}
+
+#[test]
+fn images_mounts_logins_and_logs_of_any_bytes_are_read_or_refused() {
+    fuzz("containers", 40_000);
+}
+
+#[test]
+fn holidays_of_any_bytes_are_read_or_refused_with_a_line() {
+    fuzz("holidays", 3_000);
+}
+
+#[test]
 fn entries_of_any_bytes_are_refused_or_applied() {
     fuzz("ledger_entry", 80_000);
 }

@@ -35,8 +35,11 @@ type Seeds = Vec<(&'static str, Vec<u8>)>;
 
 pub fn of(target: &str) -> Seeds {
     match target {
+        "callers" => crate::texts::callers(),
         "consensus_frame" => consensus_frames(),
+        "containers" => crate::texts::containers(),
         "documents" => crate::texts::documents(),
+        "holidays" => crate::texts::holidays(),
         "importers" => crate::texts::importers(),
         "job_json" => bodies(),
         "ledger_entry" => entries(),

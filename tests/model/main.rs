@@ -25,7 +25,7 @@
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
 //! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
-//! step by step. docs/protocol.md describes it in a sentence.
+//! step by step.
 //!
 //! No model has B9 and F5, because these rules affect only one controller. `tests/engine` and `tests/store` check them.
 

@@ -4,7 +4,7 @@
 //! - A `task` goes through `start`, and then follows the pure `course` to the end, while `output` reads the log.
 //! - `service`: the calls that each back end has. `docker`, which also serves Podman, and `kubernetes` implement them.
 //! - `plan`: the container of a run. `registry`: logins, and the errors of a pull. `host`: checks of paths on this machine.
-//! - `notes`: the files by which the next process takes over.
+//! - `notes`: the files by which the next process takes over. `fuzz`: entry points for the fuzz targets.
 //!
 //! Invariants:
 //! - A start is repeated only if it surely had no effect, and its note is on disk before it.
@@ -14,6 +14,7 @@
 
 pub mod course;
 mod docker;
+pub mod fuzz;
 mod host;
 mod kubernetes;
 mod notes;

@@ -4,7 +4,7 @@
 //! - `api`: the client. `watch` follows a Pod, and `status` says what its status means. `log`: its output.
 
 mod api;
-mod log;
+pub(super) mod log;
 mod manifest;
 mod status;
 mod template;
