@@ -24,9 +24,9 @@ const TEAM: &str = r#"
 - {hook: shop/push, job: shop/a, verify: github, parameters: {N: /after}, when: {/deleted: false}}
 - name: shop/a
   schedule: 0 2 * * *
-  finish_by: "06:00"
+  notify: {finish_by: "06:00"}
   idle_exit_codes: [75]
-  parameters: {N: {required: true, pattern: '[a-z]+'}, M: {choices: [a, b], default: a}}
+  parameters: {N: {default: a, pattern: '[a-z]+'}, M: {choices: [a, b], default: a}}
   container: {image: "registry.example/a:1", mounts: ["/a:/b:ro"]}
   command: a
 - name: shop/b
