@@ -1,23 +1,10 @@
 //! Generates the tables in docs/api.md from `/openapi.json`. `UPDATE_GOLDENFILES=1` writes them.
 
 use chrono_flow::model::form;
+use chrono_flow_test_support::tables::{self, cell};
 use serde_json::Value;
 
 use crate::server::TestServer;
-
-const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/api.md");
-
-/// Replaces the table between `<!-- table: NAME -->` and `<!-- end -->`.
-fn with_table(text: &str, name: &str, table: &str) -> String {
-    let begin = format!("<!-- table: {name} -->\n");
-    let at = text.find(&begin).unwrap_or_else(|| panic!("docs/api.md has no place for the table `{name}`")) + begin.len();
-    let end = at + text[at..].find("<!-- end -->").expect("the table ends");
-    format!("{}\n{table}\n{}", &text[..at], &text[end..])
-}
-
-fn cell(text: &str) -> String {
-    text.replace('\n', " ").replace('|', "\\|")
-}
 
 /// Formats `31622400` as `31,622,400`. The year of a date and the number of an RFC stay as they are.
 fn grouped(text: &str) -> String {
@@ -60,7 +47,7 @@ fn allowed(schema: &Value) -> String {
     }
     let says = |schema: &Value| {
         let words = form::allowed(schema);
-        words.replace("a whole number from ", "").replace("text, ", "")
+        words.replace("a whole number from ", "").replace("text, or", "text or").replace("text, ", "")
     };
     if form::takes(schema, "array") {
         let field = |(name, schema): (&str, &Value)| format!(" `{name}`: {}.", says(schema));
@@ -124,9 +111,7 @@ fn the_tables_of_the_document_are_those_of_the_api() {
     let written = body("/jobs", "post");
     let mut given = answer("/jobs/{id}", "get", "200").clone();
     given["properties"].as_object_mut().unwrap().retain(|name, _| written["properties"].get(name).is_none());
-    let text = std::fs::read_to_string(FILE).unwrap();
-    let mut made = text.clone();
-    for (name, table) in [
+    let made = [
         ("routes", routes(&document)),
         ("job", table_of(written, true)),
         ("given", table_of(&given, false)),
@@ -137,12 +122,6 @@ fn the_tables_of_the_document_are_those_of_the_api() {
         ("new backfill", table_of(body("/jobs/{id}/backfills", "post"), true)),
         ("backfill", table_of(answer("/backfills/{backfill}", "get", "200"), false)),
         ("worker", table_of(&answer("/workers", "get", "200")["items"], false)),
-    ] {
-        made = with_table(&made, name, &table);
-    }
-    if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-        std::fs::write(FILE, made).unwrap();
-    } else {
-        assert!(made == text, "docs/api.md is not what the API says: run this test with UPDATE_GOLDENFILES=1");
-    }
+    ];
+    tables::check("/docs/api.md", &made);
 }

@@ -25,6 +25,7 @@ pub mod provider;
 pub mod random;
 pub mod reverse_proxy;
 pub mod server;
+pub mod tables;
 pub mod timer_seed;
 pub mod wait;
 pub mod witness;
