@@ -166,3 +166,42 @@ fn pause_and_apply_say_what_they_do_to_a_hook() {
     assert!(!apply("x").contains("shop/push"));
     has(&apply("{required: true}"), &["hook `shop/push` refuses its calls", "parameters.N"]);
 }
+
+#[test]
+fn no_repair_goes_on_without_a_value_that_was_given() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    let ok = |line: &str| shell.ok(&words(line));
+    let failed = |job: &str, key: &str, flags: &str| {
+        ok(&format!("timer set {job} {key} --at now{flags}"));
+        eventually("it has run", || shell.run(&words(&format!("timer list {job} -o name"))).out.is_empty().then_some(()));
+        ok(&format!("run list --key {key} -o name")).lines().next().unwrap().to_owned()
+    };
+    let rename_parameter = |job: &str| ok(&format!("job edit {job} --unset parameters.P --parameter S=all --command true"));
+    let is_refused = |line: &str| {
+        let left = shell.run(&words(line));
+        has(&(left.out + &left.err), &["`P`", "no longer declares"]);
+        assert_eq!(left.code, 1, "{line}");
+    };
+
+    create(&shell, "mail --parameter P=all", "false");
+    let given = failed("mail", "given", " -p P=c42");
+    let by_default = failed("mail", "default", "");
+    rename_parameter("mail");
+    ok(&format!("run repeat {by_default} --wait"));
+    is_refused("timer repeat mail");
+    is_refused(&format!("run repeat {given}"));
+    ok("job edit mail --parameter P=all");
+    ok(&format!("run repeat {given} --wait"));
+
+    create(&shell, "root --parameter P=all", "true");
+    create(&shell, "step --after root --parameter P=all", "false");
+    let flow = failed("root", "flow", " -p P=c42");
+    rename_parameter("step");
+    is_refused(&format!("run resume {flow}"));
+    is_refused(&format!("run repeat {flow} --from step"));
+    // The root is done, so it needs the value no more.
+    ok("job edit step --parameter P=all");
+    rename_parameter("root");
+    ok(&format!("run resume {flow} --wait"));
+}

@@ -1,10 +1,11 @@
 //! Lists occurrences, and starts their repairs. `timers` repeats many at once, and `objections` explains refusals.
+//! `given_values` refuses a repair that would drop one.
 
+mod given_values;
 mod objections;
 mod timers;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -23,10 +24,9 @@ use chrono_flow_model::{
 };
 
 use super::flows::refusals::{Subject, names, refusal};
+use given_values::HISTORY_WAIT;
 use objections::in_words;
 
-/// A resume works without the database. It waits this long for what the history knows.
-const HISTORY_WAIT: Duration = Duration::from_secs(2);
 /// A failed repair of a further step opens an alarm, even if a later time of that step is done.
 const ASKED_STEPS_MAX: usize = 100;
 
@@ -119,6 +119,9 @@ impl OccurrencesApi for EngineHandle {
         let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
         if let Some(unfit) = plan.command.as_ref().and_then(|command| reader.ledger.obstacle_to(command)) {
             return Err(refusal(&reader.ledger, unfit, &Subject::default()).into());
+        }
+        if let Some(repair) = &plan.command {
+            given_values::check(&self.inner, &reader.ledger, repair, &family.runs).await.map_err(EngineError::Flow)?;
         }
         Ok(RepairPlan { command: plan.command.map(|command| Repair { overtaken, ..command }), ..plan })
     }
@@ -219,6 +222,9 @@ impl EngineState {
             overtaken,
             request_keys: Vec::new(),
         };
+        if flow.is_resumable && !reader.ledger.has_made(&request) {
+            given_values::check(self, &reader.ledger, &repair, &[]).await.map_err(EngineError::Flow)?;
+        }
         Ok(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))))
     }
 }

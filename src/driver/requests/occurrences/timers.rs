@@ -14,6 +14,7 @@ use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, Repeat
 use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
 
+use super::given_values;
 use super::objections::in_words;
 
 /// A job has at most this many open repeats. A request reads as many timers at a time.
@@ -82,7 +83,11 @@ pub(super) async fn repeat(
 
     let mut answer = RepeatedTimers { next: cursor.as_ref().map(Cursor::text), ..RepeatedTimers::default() };
     for families in undone.chunks(REPAIRS_PER_ENTRY_MAX) {
-        let planned = Vec::from_iter(families.iter().filter_map(|family| family.of(job).map(|own| (own, plan(&reader, family, own, now)))));
+        let mut planned = Vec::new();
+        for family in families {
+            let Some(own) = family.of(job) else { continue };
+            planned.push((own, plan(&reader, family, own, now).await));
+        }
         let repairs = planned.iter().filter_map(|(_, repair)| repair.clone().ok());
         let commands = Vec::from_iter(repairs.map(|repair| Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))));
         if !commands.is_empty() {
@@ -163,7 +168,7 @@ async fn next_undone(
     Ok((families, rest))
 }
 
-fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, Box<FlowError>> {
+async fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
     if family.occurrences.first() != Some(root) {
         return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", "").into());
@@ -175,6 +180,7 @@ fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) ->
     let today = names(ledger, ledger.later_steps(root.job_id).into_iter().chain([root.job_id]));
     let repair = plan.command.filter(|_| plan.selected.iter().all(|step| today.contains(step)));
     let repair = repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
+    given_values::check(reader.inner, ledger, &repair, &family.runs).await?;
     ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
 }
 
