@@ -111,18 +111,20 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
 fn give_way(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) {
     // A step that only shares the fate of its root goes by the count of that.
     let counted = if work.blame.is_some() { work.root } else { work.job() };
+    // A rule with `long_running` says itself how long a run may take. A run that is replaced never gets that far.
+    let rule = ledger.rule_for(work.root).filter(|rule| rule.on.contains(&Event::LongRunning));
+    let own_limit_ms = rule.filter(|_| work.verdict.cause != Some(Cause::Replaced)).map(|rule| rule.long_running_after_ms);
     if counted == work.job() {
-        let first = Overlaps { due: oldest_open.map_or(work.due(), |open| open.min(work.due())), count: 0 };
+        // That limit counts from the first skip, because the open run may have waited in a queue.
+        let open_since = oldest_open.filter(|_| own_limit_ms.is_none());
+        let first = Overlaps { due: open_since.map_or(work.due(), |open| open.min(work.due())), count: 0 };
         let row = ledger.notifications.overlaps.entry(counted).or_insert(first);
         row.count = row.count.saturating_add(work.times().count);
     }
-    if !ledger.notifications.overlaps.get(&counted).is_some_and(|row| row.is_hung(work.at)) {
-        return;
-    }
-    // A rule with `long_running` says itself how long a run may take. A run that is replaced never gets that far.
-    let has_own_limit =
-        work.verdict.cause != Some(Cause::Replaced) && ledger.rule_for(work.root).is_some_and(|rule| rule.on.contains(&Event::LongRunning));
-    if !has_own_limit {
+    let is_hung = ledger.notifications.overlaps.get(&counted).is_some_and(|row| row.is_hung(work.at - own_limit_ms.unwrap_or(0)));
+    // A run that is stuck before its start never becomes `long_running`.
+    let is_told = own_limit_ms.is_some() && ledger.was_told(work.root, Event::LongRunning);
+    if is_hung && !is_told {
         fail(ledger, work, Event::Missed);
     }
 }
