@@ -7,6 +7,8 @@ use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, FlowError, OccurrenceQuery};
 use chrono_flow_engine::query::calendars::backfill::reach_ms;
+use chrono_flow_engine::query::calendars::warnings::has_drained_worker;
+use chrono_flow_engine::query::occurrences::repair::drained_after_failure;
 use chrono_flow_model::schedule::Due;
 use chrono_flow_model::{Cause, Job, JobId, Occurrence, OccurrenceResult, Only, UnixMs};
 
@@ -46,9 +48,11 @@ impl Past {
     }
 }
 
-/// Filters the instants of a span, which must be in order. Fails with `EngineError::Flow` if the history can't know about one of them.
+/// Filters the instants of a span, which must be in order. Fails with `EngineError::Flow` if the history can't know about one of them,
+/// or if a drain would hide its failure.
 pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<UnixMs>, due: &[Due]) -> Result<Chosen, EngineError> {
     let Some((first, last)) = due.first().zip(due.last()).filter(|_| only != Only::All) else {
+        check_drained_workers(Reader::lenient(inner), job.id, due).await?;
         return Ok(Chosen { instants: due.to_vec(), stranger: None });
     };
     // A fire may have run at its own instant, before its calendar was edited.
@@ -92,7 +96,31 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<Unix
         chosen.instants.extend(is_wanted.then_some(Due { at, moved_from }));
     }
     chosen.stranger = past.begun.keys().copied().find(|at| span.contains(at) && !known.contains(at));
+    check_drained_workers(Reader::strict(inner), job.id, &chosen.instants).await?;
     Ok(chosen)
+}
+
+/// A new flow leaves out a drained worker, and so would be done without the part that has failed there.
+async fn check_drained_workers(mut reader: Reader<'_>, root: JobId, instants: &[Due]) -> Result<(), EngineError> {
+    let mut steps = Vec::from_iter(reader.ledger.later_steps(root).into_iter().chain([root]));
+    steps.retain(|step| reader.ledger.job(*step).is_some_and(|job| has_drained_worker(&reader.ledger, &job)));
+    if steps.is_empty() {
+        return Ok(());
+    }
+    // Parts cost one query for each flow, so only those of failures are read.
+    let families = reader.families_at(Vec::from_iter(instants.iter().map(|due| (root, due.at)))).await?;
+    let failed = families.iter().filter_map(|family| family.of(root)).filter(|it| it.result == OccurrenceResult::Failed);
+    let failed = Vec::from_iter(failed.map(|it| (root, it.due_at)));
+    reader.wants_parts = true;
+    for family in reader.families_at(failed).await? {
+        if let Some(at) = family.of(root).filter(|it| !it.is_manual).map(|it| it.due_at)
+            && let Some(worker) = steps.iter().find_map(|step| drained_after_failure(&reader.ledger, &family, *step))
+        {
+            let cause = format!("a part for {at} has failed on {worker}, which is drained, so the backfill would leave it out");
+            return Err(FlowError::new("worker_drained", cause, "Undo the drain, mark the step as done, or leave out that time").into());
+        }
+    }
+    Ok(())
 }
 
 fn history_unknown(at: UnixMs, cause: &str) -> EngineError {

@@ -110,3 +110,19 @@ fn a_resume_gives_no_part_another_value_than_the_step_after_it() {
     site.ends("list", due, "done");
     assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).join(" ")), ["old new", "new", "new"]);
 }
+
+#[test]
+fn a_backfill_does_not_leave_out_the_drained_worker_of_a_failed_part() {
+    let site = Site::new("{name: list}\n{name: dump, after: [list], fan_out: {each_worker: true}}");
+    let _worker = site.start_worker();
+    let days = past_days(&site, "list", 1);
+    site.set("dump.1", "fail");
+    site.backfill("list", &days[..1], "missing");
+    site.ends("list", days[0], "failed");
+    site.admin.send("POST /workers/w1/drain", Value::Null, 204);
+    for only in ["failed", "all"] {
+        assert_eq!(site.ask_backfill("list", &days, json!({"only": only}), 409)["code"], "worker_drained");
+    }
+    assert_eq!(site.backfill("list", &days, "missing"), "succeeded");
+    site.ends("list", days[0], "failed");
+}

@@ -15,9 +15,6 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
     let all = || [job].into_iter().chain(&steps);
     let is_paused = |job: &&Job| !job.spec.is_enabled || ledger.paused_until(&job.spec.name).is_some_and(|until| until > now);
     let is_before = |start: &UnixMs| request.from < *start;
-    let lacks_worker = |job: &&Job| {
-        job.spec.fan_out.is_some_and(|fan_out| fan_out.each_worker) && ledger.workers_for(&job.spec).iter().any(|it| ledger.is_drained(it))
-    };
     let takes_today =
         |job: &&Job| reads_clock(&job.spec) && !job.spec.ignore_warnings.iter().any(|it| **it == *Code::BackfillReadsClock.name());
     let warnings = [
@@ -32,18 +29,20 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
             format!("Until {until}, the job had the zone {zone}. The backfill takes today's, so it can run days that are done.")
         }),
         names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),
-        names(ledger, job, all().filter(lacks_worker)).map(drained_workers),
+        names(ledger, job, all().filter(|job| has_drained_worker(ledger, job))).map(drained_workers),
         names(ledger, job, all().filter(takes_today)).map(wrong_day),
         names(ledger, job, all().filter(|job| job.spec.needs.iter().any(|need| !need.is_by_due_time()))).map(needs_by_age),
     ];
     warnings.into_iter().flatten().collect()
 }
 
+/// Whether `each_worker` would now leave out a worker of this job.
+pub fn has_drained_worker(ledger: &Ledger, job: &Job) -> bool {
+    job.spec.fan_out.is_some_and(|fan_out| fan_out.each_worker) && ledger.workers_for(&job.spec).iter().any(|it| ledger.is_drained(it))
+}
+
 fn drained_workers(jobs: String) -> String {
-    format!(
-        "The backfill leaves out the drained workers of {jobs}. Its times will be `done` without their parts, \
-         even if these have failed before. Undo the drain first."
-    )
+    format!("The backfill leaves out the drained workers of {jobs}. Its times will be `done` without their parts. Undo the drain first.")
 }
 
 fn paused_steps(steps: String) -> String {

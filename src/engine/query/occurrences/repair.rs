@@ -257,9 +257,7 @@ impl Planner<'_> {
 
     /// A repeat would leave out a drained worker, and so be done without the part that has failed there.
     fn check_workers(&self, step: &Member) -> Result<(), Objection> {
-        let parts = self.counted(step.job).into_iter().flat_map(|whole| parts_of(whole, &self.family.runs).into_values());
-        let mut workers = parts.filter(|part| part.state.is_failure()).filter_map(|part| part.flow.as_ref()?.worker.clone());
-        workers.find(|worker| self.ledger.is_drained(worker)).map_or(Ok(()), |worker| Err(Objection::Drained(self.name(step), worker)))
+        drained_after_failure(self.ledger, self.family, step.job).map_or(Ok(()), |worker| Err(Objection::Drained(self.name(step), worker)))
     }
 
     /// A refused value would turn work that was done into a failure. The values that a kept flow has written are left to the worker.
@@ -496,6 +494,13 @@ impl Planner<'_> {
         }
         Ok(Vec::from_iter(defaulted))
     }
+}
+
+/// A worker on which a part of this step has failed, and that is drained now. `family` must have all parts.
+pub fn drained_after_failure(ledger: &Ledger, family: &Family, step: JobId) -> Option<WorkerId> {
+    let whole = family.run(family.of(step)?.run_id).filter(|run| run.job_id == step)?;
+    let failed = parts_of(whole, &family.runs).into_values().filter(|part| part.state.is_failure());
+    failed.filter_map(|part| part.flow.as_ref()?.worker.clone()).find(|worker| ledger.is_drained(worker))
 }
 
 fn is_selected(selections: &[Selection], step: u32) -> bool {
