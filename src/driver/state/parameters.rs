@@ -48,7 +48,12 @@ impl Rules {
         let edited = |job: JobId| edit.filter(|(id, _)| *id == job).map(|(_, spec)| spec);
         let has_parameters = |job: &JobId| edited(*job).is_some() || ledger.packed_job(*job).is_some_and(|job| job.may_have_parameters());
         let spec = |job: JobId| edited(job).cloned().or_else(|| Some(ledger.job(job)?.spec));
-        let later = Vec::from_iter(is_flow.then(|| ledger.later_steps(job)).into_iter().flatten().filter(has_parameters).filter_map(spec));
+        let steps = match edit {
+            _ if !is_flow => Vec::new(),
+            Some((step, spec)) => ledger.later_steps_with(job, step, &parents_in(ledger, spec)),
+            None => ledger.later_steps(job),
+        };
+        let later = Vec::from_iter(steps.into_iter().filter(has_parameters).filter_map(spec));
         if later.is_empty() && !has_parameters(&job) { Rules::default() } else { Rules { first: spec(job), later } }
     }
 
@@ -80,6 +85,11 @@ impl Rules {
         let cause = format!("the job has no parameter `{}`; it has {known}", visible(name));
         Err(FlowError::new("unknown_field", cause, "Nothing was started").at(format!("parameters.{name}")).into())
     }
+}
+
+/// The jobs that `after` names.
+pub fn parents_in(ledger: &Ledger, spec: &JobSpec) -> Vec<JobId> {
+    spec.after.iter().filter_map(|edge| Some(ledger.job_named(&edge.job)?.head().id)).collect()
 }
 
 fn error(refusal: &Refusal, whose: &str) -> FlowError {

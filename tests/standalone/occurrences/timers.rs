@@ -305,3 +305,23 @@ fn a_database_that_has_lost_commits_gets_all_timers_again() {
     site.delete("mail");
     has("timers", 0);
 }
+
+#[test]
+fn only_force_moves_a_step_so_that_the_parameters_of_timers_are_invalid() {
+    let site = Site::new(
+        "{name: bill}
+         {name: other}
+         {name: pack, after: [bill]}
+         {name: mail, after: [pack], parameters: {WHO: nobody}}
+         {name: strict, after: [other], parameters: {WHO: {choices: [bob], default: bob}}}",
+    );
+    set(&site, "bill", now_ms() + DAY_MS, &["ann"]);
+    let rewire = |step: &str, parent: &str, query: &str, status| {
+        site.admin.send(&format!("PATCH {}{query}", site.path(step)), json!({"after": [parent]}), status)
+    };
+    assert_eq!(rewire("pack", "other", "", 409)["code"], "has_timers");
+    assert_eq!(rewire("strict", "pack", "", 409)["code"], "has_timers");
+    rewire("mail", "bill", "", 200);
+    rewire("pack", "other", "", 200);
+    rewire("strict", "bill", "?force=true", 200);
+}

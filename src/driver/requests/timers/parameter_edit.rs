@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::state::parameters::Rules;
+use crate::state::parameters::{Rules, parents_in};
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{EngineError, FlowError, JobChange};
 use chrono_flow_ledger::{Command, Ledger, Reply, TimerCommand};
@@ -21,16 +21,24 @@ pub struct ParameterEdit {
 }
 
 impl ParameterEdit {
-    /// None if the change leaves the parameters as they are.
+    /// None if the change leaves the parameters and the parents as they are.
     pub fn of(ledger: &Ledger, change: &JobChange) -> Option<ParameterEdit> {
         let (old, spec) = match change {
             JobChange::Replace { id, spec, .. } => (ledger.packed_job(*id)?, spec),
             JobChange::PutByName { spec, .. } => (ledger.job_named(&spec.name)?, spec),
             JobChange::Create(_) | JobChange::Delete { .. } | JobChange::ForceDelete { .. } => return None,
         };
-        let old = (ledger.level() >= TIMERS && (old.may_have_parameters() || !spec.parameters.is_empty())).then(|| old.unpack())?;
-        let is_same = old.spec.parameters == spec.parameters && old.spec.parameter_rules == spec.parameter_rules;
+        let has_parameters = old.may_have_parameters() || !spec.parameters.is_empty();
+        let is_step = ledger.is_step(old.head().id) || !spec.after.is_empty();
+        let old = (ledger.level() >= TIMERS && (has_parameters || is_step)).then(|| old.unpack())?;
+        let is_same =
+            old.spec.parameters == spec.parameters && old.spec.parameter_rules == spec.parameter_rules && old.spec.after == spec.after;
         (!is_same).then(|| ParameterEdit { job: old.id, spec: spec.clone() })
+    }
+
+    /// The jobs whose timers run this one, before or after the edit.
+    fn starters(&self, ledger: &Ledger) -> Vec<JobId> {
+        ledger.with_ancestors(parents_in(ledger, &self.spec).into_iter().chain([self.job]))
     }
 
     /// Checks the timers of a job that are newer than this number. Those that are invalid already don't count.
@@ -59,7 +67,7 @@ impl ParameterEdit {
 
 impl EngineState {
     pub(super) async fn check_newer_timers(&self, ledger: Ledger, edit: Arc<ParameterEdit>, number: u64) -> Result<(), EngineError> {
-        let mut jobs = ledger.with_ancestors([edit.job]);
+        let mut jobs = edit.starters(&ledger);
         jobs.retain(|job| ledger.timers().len_of(*job) > 0);
         if jobs.is_empty() {
             return Ok(());
@@ -73,7 +81,7 @@ impl EngineState {
         let mut up_to = 0;
         for _ in 0..TRIES {
             let ledger = self.shared.ledger();
-            let jobs = ledger.with_ancestors([edit.job]);
+            let jobs = edit.starters(&ledger);
             let checked = std::mem::replace(&mut up_to, ledger.timers().last_number());
             self.check_newer_timers(ledger, edit.clone(), checked).await?;
             let all = [&[Command::Timer(TimerCommand::Checked { jobs, up_to })], &commands[..]].concat();

@@ -57,6 +57,13 @@ impl Ledger {
         reached([job], |job| self.children_of(job)).into_iter().filter(|step| *step != job).collect()
     }
 
+    /// The descendants that a job would have if `step` had these parents.
+    #[doc(hidden)]
+    pub fn later_steps_with(&self, job: JobId, step: JobId, parents: &[JobId]) -> Vec<JobId> {
+        let children = |job| self.children_of(job).filter(|child| *child != step).chain(parents.contains(&job).then_some(step));
+        reached([job], children).into_iter().filter(|later| *later != job).collect()
+    }
+
     #[doc(hidden)]
     pub fn with_ancestors(&self, jobs: impl IntoIterator<Item = JobId>) -> Vec<JobId> {
         reached(jobs, |job| self.parents_of(job)).into_iter().collect()
