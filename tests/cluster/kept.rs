@@ -49,6 +49,8 @@ fn a_kept_run_is_given_up_only_when_it_is_dead_even_by_another_leader() {
     let mut cluster = Cluster::start_with(Options { workers: 1, worker_flags: &["--keep-runs-s", "25"], ..Options::short_lease() });
     let waits = LongRun::start(&cluster.api(), "sleep 300", json!({"lost_after_s": 1, "kill_grace_s": 1}));
     let retries = LongRun::start(&cluster.api(), "sleep 300", json!({"on_worker_lost": "retry", "kill_grace_s": 1}));
+    let refusal = cluster.api().call("DELETE", &format!("/workers/{WORKER}"), &[], None).expect(409).to_string();
+    assert!(refusal.contains("Stop it"), "{refusal}");
     cluster.worker(WORKER).kill();
     let leader = cluster.wait_leader();
     cluster.controller(leader).kill();

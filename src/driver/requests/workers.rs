@@ -83,7 +83,11 @@ impl WorkersApi for EngineHandle {
         let name = worker.0.clone();
         if let Some(left_ms) = self.inner.volatile.workers.kept_ms(&self.inner.shared.current(), &worker, self.inner.clock.boot_ms()) {
             let left_s = left_ms / 1000 + 1;
-            let why = format!("commands of worker {name} may still be running (--keep-runs-s). If it has stopped, try again in {left_s} s");
+            let why = if self.inner.shared.current().sessions().any(|session| session.worker == worker) {
+                format!("worker {name} may still be running. Stop it. Its commands can then go on for {left_s} s (--keep-runs-s)")
+            } else {
+                format!("commands of worker {name} may still be running (--keep-runs-s). If it has stopped, try again in {left_s} s")
+            };
             return Err(EngineError::Conflict(why));
         }
         let audit = self.inner.audited(&requester, "forget_worker", name.clone());

@@ -79,10 +79,17 @@ fn leading(facts: &Facts) -> Vec<Trouble> {
     let all = facts.voters.len();
     let there = facts.voters.iter().filter(|(_, is_heard)| *is_heard).count();
     let nobody = facts.leader.is_none().then(|| {
-        trouble("no_leader", &format!("there is no leader ({there} of {all} controllers are reachable)"))
+        let (cause, advice) = if there > all / 2 {
+            let advice = "An election takes a few seconds. If this lasts, check the logs of the controllers, and the network between them.";
+            ("the controllers have not elected one yet".to_owned(), advice.to_owned())
+        } else {
+            let advice = format!("Start the controllers that are down, and check the network between them. {MAJORITY_LOST}.");
+            (format!("{there} of {all} controllers are reachable"), advice)
+        };
+        trouble("no_leader", &format!("there is no leader ({cause})"))
             .blocks("leader")
             .means("Workers still start the runs that they already have. After that, nothing new starts, and nobody can change jobs.")
-            .advise(&format!("Start the controllers that are down, and check the network between them. {MAJORITY_LOST}."))
+            .advise(&advice)
     });
     let spare = there.saturating_sub(all / 2 + 1);
     let means = match spare {

@@ -171,3 +171,9 @@ fn a_trouble_keeps_its_start_time_until_it_ends() {
     assert_eq!(dated(&good()), []);
     assert_eq!(dated(&away(9)), [("database_away", 9)]);
 }
+
+#[test]
+fn a_majority_without_a_leader_is_not_told_to_start_controllers() {
+    let text = format!("{:?}", troubles(&Facts { leader: None, ..good() }));
+    assert!(text.contains("have not elected") && !text.contains("Start the controllers"), "{text}");
+}
