@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chrono_flow_ledger::{Closing, Command, Ledger, OccurrenceCommand, OpenRun, Repair, RepairAction, Request};
+use chrono_flow_ledger::{Closing, Command, Ledger, NotificationUpdate, OccurrenceCommand, OpenRun, Repair, RepairAction, Request};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
     Cause, Edge, Event, FanOut, JobId, JobSpec, Need, Notify, OccurrenceResult, On, OnWorkerLost, Outcome, Overlap, Reason, Run, RunId,
@@ -392,4 +392,35 @@ fn a_run_that_hung_after_a_failure_is_no_recovery_after_the_rise() {
     world.apply(vec![Command::Raise { level: 7 }]);
     world.run_to(DAY + 580_000);
     assert_eq!(told(&world), ["failure a", "missed a"]);
+}
+
+#[test]
+fn a_part_that_succeeds_late_counts_for_its_open_fan_out() {
+    let mut world = world(7);
+    let fan_out = Some(FanOut { shards: Some(2), ..FanOut::default() });
+    let sum = world.create(JobSpec { fan_out, ..minutely("sum", Overlap::Allow) }, Habit { lasts_ms: 20_000, ..GOOD });
+    let send = world.create(step("send", "sum"), GOOD);
+    let (part, _) = lose(&mut world, sum);
+    close(&mut world, &part, RunState::Succeeded);
+    world.run_to(DAY + 90_000);
+    assert_eq!(told(&world), [""; 0]);
+    assert_eq!(starts(&world, send), 1);
+}
+
+/// The leader reports `long_running` only for a run whose start it knows.
+#[test]
+fn skips_behind_a_stuck_run_are_told_unless_it_was_reported_as_long_running() {
+    for (has_started, expected) in [(true, "long_running a"), (false, "missed a")] {
+        let mut world = world(7);
+        let notify = Notify { on: Some(vec![Event::Missed, Event::LongRunning]), long_running_after_s: Some(600), ..to_ops() };
+        let id = world.create(JobSpec { notify, ..minutely("a", Overlap::Skip) }, HANGS);
+        world.run_to(DAY + 665_000);
+        assert_eq!(told(&world), [""; 0]);
+        if has_started {
+            let runs = world.ledger.open_runs_of(id).map(|run| (run.id, Event::LongRunning, Some(run.start_at))).collect();
+            world.apply(vec![Command::Tell(NotificationUpdate::Runs { at: world.now, runs })]);
+        }
+        world.run_to(DAY + 1_100_000);
+        assert_eq!(told(&world), [expected]);
+    }
 }

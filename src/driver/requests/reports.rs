@@ -17,7 +17,7 @@ use chrono_flow_model::level::{CONTAINERS, TEAMS};
 use chrono_flow_model::runs::image_digest::is_digest;
 use chrono_flow_model::secrets::{SOURCES_MAX, SecretSource, is_secret_path};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Epoch, Outcome, Run, RunId, RunState, Usage, Values, WorkerId};
+use chrono_flow_model::{Epoch, Outcome, Run, RunId, RunState, SessionId, Usage, Values, WorkerId};
 use chrono_flow_rpc::services::wire::{OpenSession, Refusal, Report, ReportAck, RunEvent, RunReport};
 use chrono_flow_store::StoreError;
 
@@ -61,18 +61,24 @@ impl EngineHandle {
         let ended = Vec::from_iter(runs.iter().filter(|it| matches!(it.event, RunEvent::Ended { .. })).map(|it| it.run));
         let ledger = self.inner.shared.current();
         let mut usage = usage.into_iter();
-        let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
+        let note = |run| self.note_event(&ledger, &worker, session, run, usage.next().flatten());
         let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
         let values: BTreeMap<RunId, Values> = values.into_iter().collect();
         let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
         let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
         let notes = Vec::from_iter(sources_command(&ledger, &ends, secrets).into_iter().chain(images_command(&ledger, &ends, images)));
+        let late = BTreeSet::from_iter(ended.iter().copied().filter(|run| ledger.open_run(*run).is_none()));
         drop(ledger);
         Box::pin(self.recall_outcomes(&mut ends)).await;
         let term = self.close_pending(&mut ends, of_members, notes).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
             Box::pin(self.correct(&worker, end, &values)).await?;
+        }
+        for (run, end) in ended.iter().zip(&mut ends) {
+            if late.contains(run) {
+                Box::pin(self.correct_fan_out(*run, end)).await?;
+            }
         }
         let taken = ended.into_iter().zip(&ends).filter(|(_, end)| end.acknowledgement().is_some()).map(|(run, _)| run);
         if self.inner.volatile.workers.took_results(session, taken) {
@@ -100,6 +106,7 @@ impl EngineHandle {
         &self,
         ledger: &Ledger,
         worker: &WorkerId,
+        session: SessionId,
         RunReport { run, epoch, event }: RunReport,
         usage: Option<Usage>,
     ) -> Option<End> {
@@ -112,11 +119,7 @@ impl EngineHandle {
             RunEvent::Started { at } => runs.started(run, at),
             RunEvent::Hangs { why } => runs.hangs(run, epoch, why),
             RunEvent::Ended { mut outcome, output } => {
-                if let Ok(now) = self.now() {
-                    // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
-                    outcome.finished_at = outcome.finished_at.min(now);
-                    outcome.started_at = outcome.started_at.map(|at| at.min(now));
-                }
+                self.correct_times(ledger, session, run, &mut outcome);
                 if let Some(output) = output.filter(|parts| !parts.is_empty()) {
                     runs.keep_output(run, output);
                 }
@@ -127,6 +130,18 @@ impl EngineHandle {
             }
         }
         None
+    }
+
+    /// A worker's clock that is ahead would delay a retry. One that is behind would let late work meet its deadline (PROTOCOL K6).
+    fn correct_times(&self, ledger: &Ledger, session: SessionId, run: RunId, outcome: &mut Outcome) {
+        let Ok(now) = self.now() else { return };
+        // No run starts early (PROTOCOL C6). So its start shows a slow clock sooner than the heartbeats do.
+        let open = ledger.open_run(run).filter(|open| open.start_at <= now && !ledger.is_adopted(run));
+        let early_ms = open.zip(outcome.started_at).map(|(open, started_at)| open.start_at.since(started_at));
+        let early_ms = early_ms.filter(|ms| *ms > self.inner.settings.skew_ms_max).unwrap_or(0);
+        let lag_ms = early_ms.max(self.inner.volatile.clocks.worker_lag_ms(session));
+        outcome.started_at = outcome.started_at.map(|at| (at + early_ms).min(now));
+        outcome.finished_at = (outcome.finished_at + lag_ms).min(now);
     }
 
     /// Proposes one `Close` for all pending ends, and waits until it is applied (PROTOCOL E5). Returns the term for the answer.
@@ -223,6 +238,22 @@ impl EngineHandle {
                 End::Obsolete
             }
         };
+        Ok(())
+    }
+
+    /// Records the success of a fan-out that lacked only this lost part (PROTOCOL F3). Until then, the worker repeats its report.
+    async fn correct_fan_out(&self, part: RunId, end: &mut End) -> Result<(), Refusal> {
+        let Some((whole, outcome)) = self.inner.shared.current().fan_out_completed_by(part) else { return Ok(()) };
+        let unrecorded = self.inner.shared.current().run(whole);
+        match if unrecorded.is_some() { Ok(unrecorded) } else { self.inner.store.run(whole).await } {
+            Ok(Some(mut run)) => {
+                run.close(&outcome);
+                let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
+                self.inner.proposer.propose(vec![correct]).await.map_err(|error| self.refusal(error))?;
+            }
+            Ok(None) => {}
+            Err(_) => *end = End::Postponed,
+        }
         Ok(())
     }
 }

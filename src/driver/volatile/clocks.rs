@@ -101,6 +101,12 @@ impl Clocks {
         self.lock().judge.trouble()
     }
 
+    /// The time by which a worker's clock is behind. 0 within the limit.
+    pub(crate) fn worker_lag_ms(&self, session: SessionId) -> i64 {
+        let judge = &self.lock().judge;
+        judge.offset_of(session).filter(|_| judge.is_worker_off(session)).map_or(0, |ahead_ms| (-ahead_ms).max(0))
+    }
+
     pub fn is_worker_off(&self, session: SessionId) -> bool {
         self.lock().judge.is_worker_off(session)
     }

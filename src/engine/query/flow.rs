@@ -21,7 +21,7 @@ pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
 /// Of two rows with the same id, the later one counts. None if neither the ledger nor a row knows the flow.
 pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>) -> Option<Flow> {
     let rows: HashMap<RunId, &Run> = rows.map(|run| (run.id, run)).collect();
-    let kept = ledger.group(id).map(|group| with_late_successes(group));
+    let kept = ledger.group(id).map(|group| group.with_late_successes());
     // Only the rows have a repair that never started.
     let is_replaced = |group: &Group| {
         let has_rows = || steps_of_rows(group.members.len() as u32, &rows).iter().all(|step| step.run.is_some());
@@ -43,15 +43,6 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
     let is_resumable = kept.is_some() && state.is_final();
     let resumes = kept.as_ref().map_or(resumes, |group| group.resumes);
     Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, slowest_path: slowest_path(&steps), steps })
-}
-
-/// The end of a lost step stays in the ledger, because it has decided about the edges (PROTOCOL I1).
-fn with_late_successes(group: &Group) -> Group {
-    let corrected = |step: &Arc<Member>| match step.counted().filter(|end| end.state == RunState::Succeeded) {
-        Some(end) if group.ended_at.is_some() && !step.has_succeeded() => Arc::new(Member { end: Some(end), ..Member::clone(step) }),
-        _ => step.clone(),
-    };
-    Group { members: group.members.iter().map(corrected).collect(), ..group.clone() }
 }
 
 fn steps_of_group(ledger: &Ledger, id: RunId, group: &Group, rows: &HashMap<RunId, &Run>) -> Vec<Step> {

@@ -198,7 +198,8 @@ impl Ledger {
             let has_job = |it: &Backfill| it.job_id == row.job_id || self.later_steps(it.job_id).contains(&row.job_id);
             let is_backfill = row.is_backfill() || self.backfills().any(|it| is_within(it) && has_job(it)) && !self.is_of_schedule(&row);
             let is_whole = self.ties(row.job_id).is_none_or(|ties| ties.fan_out.is_none()) && row.trigger != Trigger::FanOut;
-            if is_whole && !is_backfill && !row.is_idle() {
+            let is_step = self.level() >= OCCURRENCES && member.is_some_and(|(group, _)| group.step.is_none());
+            if (is_whole || is_step) && !is_backfill && !row.is_idle() {
                 self.note_success(turn, row.job_id, row.finished_at.unwrap_or(at));
             }
         }

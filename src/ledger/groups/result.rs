@@ -1,5 +1,7 @@
 //! The result of a fan-out (PROTOCOL I3), and the verdicts on the steps of a flow (K1).
 
+use std::sync::Arc;
+
 use chrono_flow_model::runs::flow::{flow_result, is_failed_part};
 use chrono_flow_model::{Cause, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, UnixMs, Verdict};
 
@@ -71,6 +73,21 @@ impl Group {
             return RunState::Failed;
         }
         flow_result(self.ends().map(|end| (end.state, end.reason)))
+    }
+
+    /// The end of a lost member stays in the ledger, because it has decided about the edges (PROTOCOL I1).
+    #[doc(hidden)]
+    pub fn with_late_successes(&self) -> Group {
+        let corrected = |member: &Arc<Member>| match member.counted().filter(|end| end.state == RunState::Succeeded) {
+            Some(end) if self.ended_at.is_some() && !member.has_succeeded() => Arc::new(Member { end: Some(end), ..Member::clone(member) }),
+            _ => member.clone(),
+        };
+        Group { members: self.members.iter().map(corrected).collect(), ..self.clone() }
+    }
+
+    /// The end of a fan-out that has succeeded, if its late successes count (PROTOCOL F3).
+    pub(crate) fn success_of_parts(&self, at: UnixMs) -> Option<Outcome> {
+        Some(self.with_late_successes().outcome_of_parts(&[Reason::Drained], at)).filter(|end| end.state == RunState::Succeeded)
     }
 
     /// The end of a fan-out whose parts have all ended. A part that is skipped for one of the `excused` reasons doesn't count.

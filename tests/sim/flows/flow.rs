@@ -58,8 +58,12 @@ impl Member {
         matches!(self.end, Some((Succeeded, _)))
     }
 
+    pub fn is_done(&self) -> bool {
+        self.is_corrected || self.has_succeeded()
+    }
+
     pub fn reopen(&mut self) {
-        self.end = (self.is_corrected || self.has_succeeded()).then_some((Succeeded, None));
+        self.end = self.is_done().then_some((Succeeded, None));
         self.run = self.run.filter(|_| self.end.is_some());
     }
 
@@ -117,7 +121,7 @@ impl Flow {
             step.spread = None;
             if is_asked {
                 // A worker on which a part has failed keeps its part, and so do the others.
-                let is_owed = |part: &Member| part.worker.is_some() && part.tried.is_some() && !part.has_succeeded();
+                let is_owed = |part: &Member| part.worker.is_some() && part.tried.is_some() && !part.is_done();
                 let anew =
                     |part: &Member| if is_owed(part) { part.clone() } else { Member { worker: part.worker.clone(), ..Member::default() } };
                 let parts = if step.parts.iter().any(is_owed) { step.parts.iter().map(anew).collect() } else { Vec::new() };
@@ -214,8 +218,12 @@ impl Flow {
 }
 
 impl Step {
+    pub fn has_all_parts_done(&self) -> bool {
+        self.parts.iter().all(|part| part.is_done() || part.is_skipped_for(Reason::Drained))
+    }
+
     fn texts(&self, name: &str) -> impl Iterator<Item = &String> {
-        let members = self.parts.iter().chain([&self.whole]).filter(|member| member.has_succeeded() && self.whole.has_succeeded());
+        let members = self.parts.iter().chain([&self.whole]).filter(|member| member.is_done() && self.whole.has_succeeded());
         members.filter_map(move |member| member.values.get(name))
     }
 
@@ -243,7 +251,7 @@ impl Step {
             Some(_) if open.len() + pending > 0 => false,
             // An earlier attempt, which had no parts, has reported its success late.
             Some((Succeeded, _)) if self.whole.ended != self.whole.run && succeeded + failed == 0 => true,
-            Some((Succeeded, _)) => failed == 0 && succeeded > 0,
+            Some((Succeeded, _)) => failed == count(|part| part.has_failed() && part.is_corrected) && count(Member::is_done) > 0,
             Some(_) => succeeded < self.parts.len(),
         };
         check!(FanOutHasOneResult, is_right, "its result does not fit its parts: {self:#?}");

@@ -276,6 +276,12 @@ impl Oracle {
             check!(EdgesHold, flow.has_rolled_back(run.job_id), "nothing has rolled back {run:?}");
             return None;
         }
+        // Only the run of a fan-out has no worker.
+        if run.worker_id.is_none() {
+            let step = flow.before.as_ref().unwrap_or(&flow.steps).get(&run.job_id)?;
+            check!(FanOutHasOneResult, step.whole.ended != Some(id) || step.has_all_parts_done(), "{run:?} lacks parts: {step:#?}");
+            self.written.insert(id, Values::new());
+        }
         let earlier = flow.before.iter_mut().flat_map(BTreeMap::values_mut).flat_map(|step| step.parts.iter_mut().chain([&mut step.whole]));
         for member in earlier.filter(|member| member.ended == Some(id) && !member.is_corrected) {
             (member.values, member.is_corrected, member.tried) = (self.written.get(&id)?.clone(), true, Some((RunState::Succeeded, None)));

@@ -71,3 +71,27 @@ fn a_late_success_is_not_repeated_unless_it_was_rolled_back() {
     site.wait_starts("report", 1);
     assert_eq!(site.done("b/load"), [load; 2]);
 }
+
+#[test]
+fn a_fan_out_is_done_when_its_lost_parts_succeed_late() {
+    let site = Site::new("{name: sum, fan_out: {shards: 2}, notify: {to: [ops]}}\n{name: report, needs: [{job: sum, within_s: 3600}]}");
+    let worker = site.start_worker();
+    site.patch("sum", json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1}));
+    let parts = ["sum.0", "sum.1"];
+    parts.into_iter().for_each(|part| site.set(part, "hold"));
+    let due = site.run("sum");
+    parts.into_iter().for_each(|part| site.wait_starts(part, 1));
+    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    parts.into_iter().for_each(|part| site.clear(part, "hold"));
+    site.ends("sum", due, "failed");
+    site.hears("ops", &["sum failure"]);
+    site.run("report");
+
+    kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
+    site.hears("ops", &["sum recovery"]);
+    site.ends("sum", due, "done");
+    eventually("the last run is a success", || (site.job("sum")["last_run"]["state"] == "succeeded").then_some(()));
+    assert!(!site.why("sum", due).to_string().contains("parts failed"));
+    site.wait_starts("report", 1);
+    assert_eq!(parts.map(|part| site.started(part)), [[due]; 2]);
+}

@@ -4,7 +4,7 @@ use crate::apply::turn::Turn;
 use crate::command::Reply;
 use crate::groups::{Group, derived_id};
 use crate::state::{Ledger, OpenRun};
-use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::level::{CALENDARS, OCCURRENCES};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, Reason, RunId, RunState, UnixMs};
 
@@ -70,10 +70,10 @@ impl Ledger {
         }
     }
 
-    /// A fan-out succeeds although `overlap` has skipped a part. But that part has not handled its time.
+    /// Below level 7, a fan-out succeeds although `overlap` has skipped a part. But that part has not handled its time.
     pub(super) fn cover_flow(&mut self, turn: &mut Turn, id: RunId, flow: &Group) {
         let is_whole = |parts: &Group| parts.ends().all(|end| end.state == RunState::Succeeded || end.reason == Some(Reason::Drained));
-        if self.parts_of(id, 0).is_none_or(|parts| is_whole(parts)) && self.is_scheduled_flow(id, flow) {
+        if self.parts_of(id, 0).is_none_or(|parts| self.level() >= OCCURRENCES || is_whole(parts)) && self.is_scheduled_flow(id, flow) {
             self.cover(turn, flow.job(), flow.scheduled_at);
         }
     }

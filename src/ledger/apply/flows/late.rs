@@ -18,6 +18,21 @@ impl Ledger {
         groups.find_map(|(id, group)| Some((*id, group.members.iter().position(has_it)?)))
     }
 
+    /// The run of a failed fan-out that the late success of this part has completed, and its true outcome.
+    #[doc(hidden)]
+    pub fn fan_out_completed_by(&self, part: RunId) -> Option<(RunId, Outcome)> {
+        let due = Some(part.instant()).filter(|_| self.level() >= OCCURRENCES)?;
+        let is_it = |member: &Arc<Member>| !member.has_succeeded() && member.counted().is_some_and(|end| end.run == part);
+        let later = self.flows.groups.range(GroupId::of_flow(RunId::at(due, 0))..);
+        let (id, parts) = later.take_while(|(id, _)| id.flow.instant() == due).find(|(_, group)| group.members.iter().any(is_it))?;
+        let whole = self.group(id.flow)?.members.get(id.step? as usize)?.counted()?;
+        // A resume that has failed at the gate has no start, and these are not its parts.
+        let started_at = whole.started_at.filter(|_| whole.state == RunState::Failed)?;
+        let finished_at = parts.members.iter().filter_map(|member| member.counted()).map(|end| end.finished_at).max()?;
+        let started_at = if started_at <= finished_at { Some(started_at) } else { parts.first_try() };
+        Some((whole.run, Outcome { started_at, ..parts.success_of_parts(finished_at)? }))
+    }
+
     /// A lost member has succeeded while its resume waits. Unless a worker has the new run, that needs no command.
     pub(crate) fn spare_resumed(&mut self, turn: &mut Turn, at: UnixMs, place: (GroupId, usize), row: &Run) -> Option<()> {
         let waiting = self.flows.member_mut(place)?.run.and_then(|run| self.open.get(&run)).cloned();
@@ -87,7 +102,7 @@ fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId) -> bo
     let members =
         groups.iter().flat_map(|(step, group)| group.members.iter().zip(0..).map(|(it, number)| (step.unwrap_or(number), it.last)));
     let mut ends = members.filter_map(|(step, last)| Some((step, last?)));
-    let Some((step, lost)) = ends.find(|(_, last)| last.run == run && last.state == RunState::Lost) else { return false };
+    let Some((step, lost)) = ends.find(|(_, last)| last.run == run && may_succeed_late(last)) else { return false };
     let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
     let steps = groups.get(&None).into_iter().flat_map(|flow| &flow.members);
     let is_ordinary = steps.clone().nth(step as usize).is_some_and(|it| !it.stage().is_final());
@@ -97,7 +112,12 @@ fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId) -> bo
 }
 
 fn lost_runs(group: &Group) -> impl Iterator<Item = RunId> {
-    group.members.iter().filter_map(|member| member.counted()).filter(|end| end.state == RunState::Lost).map(|end| end.run)
+    group.members.iter().filter_map(|member| member.counted()).filter(may_succeed_late).map(|end| end.run)
+}
+
+/// A fan-out with lost parts is `failed`.
+fn may_succeed_late(end: &End) -> bool {
+    matches!(end.state, RunState::Lost | RunState::Failed)
 }
 
 fn values_of(turn: &Turn, row: &Run) -> Values {

@@ -8,7 +8,7 @@ use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Membership, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 
 impl Ledger {
     /// The place of a run that is open or not recorded yet.
@@ -154,6 +154,11 @@ impl Ledger {
     /// Gives a lost run its true outcome (PROTOCOL F3). If another ledger has started it, the same holds for its flow.
     #[doc(hidden)]
     pub fn with_late_outcome(&self, mut row: Run, outcome: &Outcome) -> Run {
+        // Its loss was told, and has decided about its flow. The work is still not done, so nothing may show it as excused.
+        let verdict = Verdict::of_try(outcome.state, outcome.reason, outcome.started_at.is_some());
+        if self.level() >= OCCURRENCES && verdict.result == OccurrenceResult::Excused {
+            return Run { error: Some("its worker has come back, and had not started it".into()), output_missing: None, ..row };
+        }
         row.close(outcome);
         let is_alone = self.level() >= OCCURRENCES && row.flow.is_none() && self.membership(row.id).is_none();
         let is_foreign = is_alone && row.started_at.is_some_and(|at| at < self.founded_at());

@@ -40,8 +40,9 @@ impl GroupTurn<'_, '_> {
         let run = steps.member(step as usize)?.run.and_then(|run| ledger.open.get(&run));
         let run = run.ok_or(Broken("a fan-out has parts, but no open run"))?.clone();
         let excused = if ledger.level() < OCCURRENCES && steps.members.len() == 1 { EXCUSED_BELOW_7 } else { &[Reason::Drained] };
-        let mut outcome = parts.outcome_of_parts(excused, at);
-        let lost = parts.ends().filter(|end| end.state == RunState::Lost).count();
+        let success = parts.success_of_parts(at).filter(|_| ledger.level() >= OCCURRENCES);
+        let mut outcome = success.unwrap_or_else(|| parts.outcome_of_parts(excused, at));
+        let lost = parts.with_late_successes().ends().filter(|end| end.state == RunState::Lost).count();
         if let Some(error) = outcome.error.as_mut().filter(|_| lost > 0 && ledger.level() >= OCCURRENCES) {
             *error += &format!(". Lost with a worker, and so perhaps done: {lost}");
         }

@@ -256,7 +256,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
 
 /// Lets all parts of a step run anew. One that a worker has left undone stays so, even if that worker is drained now.
 fn forget_parts(ledger: &mut Ledger, id: GroupId) {
-    let is_owed = |part: &Arc<Member>| part.worker.is_some() && part.verdict().result.has_run() && !part.has_succeeded();
+    let is_owed = |part: &Arc<Member>| part.worker.is_some() && part.verdict().result.has_run() && part.verdict().has_work_left();
     let Some(mut parts) = ledger.flows.groups.remove(&id) else { return };
     if ledger.level() >= OCCURRENCES && parts.members.iter().any(is_owed) {
         Arc::make_mut(&mut parts).members.iter_mut().filter(|part| !is_owed(part)).for_each(|part| Arc::make_mut(part).last = None);
