@@ -112,7 +112,15 @@ fn every(count: u32, unit: &str) -> String {
 fn times(fields: &Fields) -> (String, bool) {
     let (minutes, hours) = (values(fields.minutes), values(fields.hours.mask));
     let all_hours = fields.hours.mask == Field::Hour.full();
-    if fields.seconds != 1 {
+    let seconds = values(fields.seconds);
+    if hours.len() * minutes.len() * seconds.len() <= TIMES_MAX {
+        let mut times = Vec::from_iter(hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}"))));
+        if seconds != [0] {
+            times = times.iter().flat_map(|time| seconds.iter().map(move |second| format!("{time}:{second:02}"))).collect();
+        }
+        return (join(&times), true);
+    }
+    if seconds != [0] {
         let seconds = match step(fields.seconds, 60) {
             Some(step) => every(step, "second"),
             None => format!("at {} {}", if fields.seconds.count_ones() == 1 { "second" } else { "seconds" }, numbers(fields.seconds)),
@@ -130,10 +138,6 @@ fn times(fields: &Fields) -> (String, bool) {
     }
     if let ([minute], true) = (minutes.as_slice(), all_hours) {
         return (if *minute == 0 { "every hour".to_owned() } else { format!("every hour at minute {minute}") }, false);
-    }
-    if minutes.len() * hours.len() <= TIMES_MAX {
-        let times = hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")));
-        return (join(&times.collect::<Vec<_>>()), true);
     }
     let (first, last) = (minutes[0], minutes[minutes.len() - 1]);
     if let ([0], Some(step)) = (minutes.as_slice(), step(fields.hours.mask, 24)) {
@@ -244,6 +248,8 @@ mod tests {
             ("*/10 * * * * *", "Every 10 seconds"),
             ("* * * * * *", "Every second"),
             ("30 * * * * *", "At second 30 of every minute"),
+            ("4 10 20 * * *", "Every day at 20:10:04, Berlin time"),
+            ("0,30 0 8 * * MON", "Mondays at 08:00:00 and 08:00:30, Berlin time"),
             ("7,22 * * * *", "At minutes 7 and 22 of every hour"),
             ("@every 1h30m", "Every 1h30m"),
             ("CRON_TZ=Europe/Berlin 0 0 * * SUN", "Sundays at 00:00, Berlin time"),
