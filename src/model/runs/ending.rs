@@ -53,8 +53,7 @@ pub fn sentence(run: &Run) -> String {
         },
         RunState::Running if is_group => format!("It is running: {}.", run.error.as_deref().unwrap_or("not all its parts have ended")),
         RunState::Running => format!("It is running on {worker}{cause}."),
-        RunState::Staged if run.error.is_some() => format!("It waits to start on {worker}{cause}."),
-        RunState::Staged => format!("{worker} will start it when it is due."),
+        RunState::Staged => format!("It waits to start on {worker}{cause}."),
         RunState::Queued => match (&run.waits_for, &run.error) {
             (Some(wait), _) => format!("It waits for {}.", wait.text),
             (None, Some(clause)) => format!("{}.", capital(clause)),
