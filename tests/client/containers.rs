@@ -50,6 +50,17 @@ fn warnings_know_images_and_their_arguments() {
         [{"container": {"image": "a:1", "args": ["-phunter2"]}, "exec": ["mysqldump"]}, "password_in_command"],
         [{"container": {"image": "a:1", "args": ["pg_dump | gzip"]}, "exec": ["sh", "-c"]}, "pipe_hides_failure"],
         [{"container": {"image": "a:1"}, "command": "set -o pipefail; pg_dump | gzip"}, ""],
+        [{"container": {"image": "a:1"}, "success_exit_codes": [0, 137]}, "kill_hidden"],
+        [{"container": {"image": "a:1"}, "idle_exit_codes": [137]}, "kill_hidden"],
+        [{"container": {"image": "a:1"}, "success_exit_codes": [0, 137], "memory_max_bytes": "64MiB"}, ""],
+        [{"container": {"image": "a:1", "args": ["a; b"]}, "exec": ["sh", "-c"], "memory_max_bytes": "64MiB"}, "kill_hidden"],
+        [{"container": {"image": "a:1"}, "command": "a\nb", "shell": "/bin/bash", "memory_max_bytes": "64MiB"}, "kill_hidden"],
+        [{"container": {"image": "a:1"}, "command": "a\nb", "shell": "/bin/bash -e", "memory_max_bytes": "64MiB"}, ""],
+        [{"container": {"image": "a:1"}, "command": "a\nb", "memory_max_bytes": "64MiB"}, ""],
+        [{"container": {"image": "a:1"}, "exec": ["sh", "-c", "set -eu; a; b"], "memory_max_bytes": "64MiB"}, ""],
+        [{"container": {"image": "a:1"}, "exec": ["sh", "-c", "date; cd /x; a && b"], "memory_max_bytes": "64MiB"}, ""],
+        [{"container": {"image": "a:1"}, "same_worker": true}, "files_not_shared"],
+        [{"container": {"image": "a:1", "mounts": ["/a:/a"]}, "same_worker": true}, ""],
     ]);
     for case in cases.as_array().unwrap() {
         let mut job = case[0].clone();

@@ -157,7 +157,10 @@ fn a_mistyped_name_is_a_warning_unless_a_worker_may_have_the_file() {
     assert!(plan.text.contains("[unknown_secret]"), "{}", plan.text);
     let apply = |more: &str| {
         let file = format!("[{{name: c, command: x, env: {{A: {{secret: none}}}}, {more}}}, {{name: d, command: x}}]");
-        Shell::new(&server).run_with_input(&["apply", "-f", "-"], &file).err.contains("[unknown_secret]")
+        let warns = |flag| Shell::new(&server).run_with_input(&["apply", "-f", "-", flag], &file).err.contains("[unknown_secret]");
+        let is_foreseen = warns("--dry-run");
+        assert_eq!(warns("--yes"), is_foreseen, "{more}");
+        is_foreseen
     };
     assert_eq!(
         ["", "worker_selector: {comes: later}", "timeout_s: 5", "ignore_warnings: [unknown_secret]"].map(apply),

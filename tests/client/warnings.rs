@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 use chrono_flow_model::Code;
 
 use crate::flows::has;
-use crate::teams::Teams;
+use crate::shell::Shell;
+use crate::simulated::serve;
+use crate::teams::{Caller, Teams};
 
 const OTHERS: &str = "
 - {name: import, same_worker: true, schedule: 0 3 * * *, command: x}
@@ -129,6 +131,81 @@ fn a_grant_on_a_job_and_a_check_for_all_teams_are_warned_of() {
         ];
         assert_eq!(texts.map(|text| text.contains("[shared_check]")), [is_shared; 4], "{folders}");
     }
+}
+
+/// Whether the plans of the client and of the page have this warning. They must agree.
+fn is_planned(admin: &Caller, code: Code, text: &str) -> bool {
+    let pasted = form_urlencoded::Serializer::new(String::new()).extend_pairs([("format", "documents"), ("text", text)]).finish();
+    let texts = [admin.shell.run_with_input(&["apply", "-f", "-", "--dry-run"], text).err, admin.form("/ui/import", &pasted).text];
+    let [of_client, of_page] = texts.map(|text| text.contains(&format!("[{}]", code.name())));
+    assert_eq!(of_client, of_page, "{text}");
+    of_client
+}
+
+#[test]
+fn a_step_in_a_container_is_told_that_the_same_worker_shares_no_files() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    admin.shell.run_with_input(&["apply", "-f", "-"], OTHERS);
+    let warns = |after| is_planned(&admin, Code::FilesNotShared, &format!("{{name: a, after: [{after}], container: {{image: 'a:1'}}}}"));
+    assert_eq!(["load", "monthly", "{job: import, on: flow_failure}"].map(warns), [true, false, false]);
+}
+
+#[test]
+fn a_plan_names_the_hook_that_would_not_fit_its_flow() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let jobs = "- {name: root, command: x}\n- {name: step, after: [root], command: x, parameters: {REF: a}}\n";
+    let hook = |name: &str| format!("- {{hook: push, job: root, parameters: {{{name}: /ref}}}}\n");
+    let check = |text: String| admin.shell.run_with_input(&["check", "-f", "-"], &text).out.contains("[hook_broken]");
+    assert_eq!([hook("REV") + jobs, hook("REF") + jobs, hook("REF")].map(check), [true, false, false]);
+    assert_eq!(admin.shell.run_with_input(&["apply", "-f", "-"], &(hook("REF") + jobs)).code, 0);
+    for (text, is_broken) in [
+        (&*hook("REV"), true),
+        (&*hook("REF"), false),
+        ("{name: root, command: x, parameters: {N: {required: true}}}", true),
+        ("{name: root, command: x, parameters: {N: a}}", false),
+        ("{name: step, after: [root], command: x}", true),
+        ("{name: step, command: x, parameters: {REF: a}}", true),
+    ] {
+        assert_eq!(is_planned(&admin, Code::HookBroken, text), is_broken, "{text}");
+    }
+}
+
+#[test]
+fn an_address_of_ntfy_without_a_topic_is_warned_of() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    for (path, is_wrong) in [("", true), ("/?topic=a", true), ("/a.b", true), ("/sub/a-1/?auth=x", false)] {
+        let url = format!("https://ntfy.example{path}");
+        assert_eq!(is_planned(&admin, Code::NoTopic, &format!("{{target: t, kind: ntfy, url: '{url}'}}")), is_wrong, "{url}");
+        let texts = [admin.send("PUT", "/targets/t", json!({"kind": "ntfy", "url": url})).text, admin.get("/ui/targets?target=t").text];
+        assert_eq!(texts.map(|text| text.contains("[no_topic]")), [is_wrong; 2], "{url}");
+    }
+}
+
+#[test]
+fn a_new_daily_time_that_drops_or_doubles_the_run_of_today_is_warned_of() {
+    let teams = Teams::start();
+    let api = teams.server.api();
+    let zone_at_noon = format!("Etc/GMT{:+}", jiff::Timestamp::now().as_second() / 3_600 % 24 - 12);
+    let job = |name: &str, hours| json!({"name": name, "command": "x", "schedule": format!("0 {hours} * * *"), "time_zone": zone_at_noon});
+    api.create(job("early", "6"));
+    api.create(job("late", "18"));
+    let (with_old_jobs, _) = serve(move |request, _| {
+        let mut answer = api.get(request.split_once(' ').unwrap().1).json();
+        if let Some(at) = answer.get_mut("updated_at") {
+            *at = json!("2020-01-01T00:00:00Z");
+        }
+        (200, answer)
+    });
+    let plan = |shell: &Shell, name, hours| shell.run_with_input(&["apply", "-f", "-", "--dry-run"], &job(name, hours).to_string()).err;
+    has(&plan(&with_old_jobs, "early", "18"), &["twice today", "[today_changed]"]);
+    has(&plan(&with_old_jobs, "late", "6"), &["does not run today", "[today_changed]"]);
+    for (name, hours) in [("early", "7"), ("late", "19"), ("early", "6,18"), ("early", "*")] {
+        assert_eq!(plan(&with_old_jobs, name, hours), "");
+    }
+    assert_eq!(plan(&teams.admin().shell, "early", "18"), "", "it did not exist at 06:00");
 }
 
 #[test]

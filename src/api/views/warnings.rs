@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::Warning;
 
+/// The likely mistakes in one object.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Warnings {
     /// Likely mistakes, each as a text with its remedy and its code. Only if there are any. A job has them only in the response to

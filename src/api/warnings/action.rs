@@ -9,10 +9,10 @@ use chrono_flow_platform::net::Proxies;
 use super::passwords;
 use super::script::{self, Command, Pipeline, base_name, program};
 
-const SHELLS: &[&str] = &["sh", "bash", "dash", "ash", "ksh", "zsh", "busybox"];
+pub const SHELLS: &[&str] = &["sh", "bash", "dash", "ash", "ksh", "zsh", "busybox"];
 /// Programs that only make, list or filter text. Their failure in a pipe is rare, or means that they have found nothing.
-const HELPERS: &str = "echo printf yes true : date seq cat ls find ps pgrep df du free uptime who hostname grep egrep fgrep awk sed sort uniq \
-    head tail cut tr wc tee rev tac paste column jq ts";
+pub const HELPERS: &str = "echo printf yes true : date seq cat ls find ps pgrep df du free uptime who hostname grep egrep fgrep awk sed \
+    sort uniq head tail cut tr wc tee rev tac paste column jq ts";
 /// Their exit code is the answer that the script asks for, or they close the pipe early, which `pipefail` takes for a failure.
 const DECIDERS: &[&str] = &["grep", "egrep", "fgrep", "head"];
 /// In a shell, the name of a program can follow these words.

@@ -41,6 +41,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     all.extend(ties::old_successes(spec, around, now));
     all.extend(ties::needs_itself(spec, around));
     all.extend(ties::not_on_same_worker(spec, around));
+    all.extend(ties::files_not_shared(spec, around));
     all.extend(ties::excluding_edges(spec, around));
     all.extend(deadline::warning(job, around, now));
     all.retain(|warning| !warning.is_among(&spec.ignore_warnings));

@@ -1,7 +1,11 @@
 //! The likely mistakes in grants and targets.
 
+use url::Url;
+
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{Code, Target, TargetKind, Warning};
+use chrono_flow_model::{Code, EnvValue, Target, TargetKind, Warning};
+
+const TOPIC_BYTES_MAX: usize = 64;
 
 /// For a folder that has no jobs, and the name of one.
 pub fn grant_on_job(folder: &str) -> Warning {
@@ -11,6 +15,20 @@ pub fn grant_on_job(folder: &str) -> Warning {
 }
 
 pub fn of_target(target: &Target) -> Option<Warning> {
+    no_topic(target).or_else(|| shared_check(target))
+}
+
+/// It needs the target with its secrets.
+pub fn no_topic(target: &Target) -> Option<Warning> {
+    let (TargetKind::Ntfy, Some(EnvValue::Text(url))) = (target.kind, &target.url) else { return None };
+    let url = Url::parse(url).ok()?;
+    let topic = url.path().trim_end_matches('/').rsplit('/').next()?;
+    let is_valid = (1..=TOPIC_BYTES_MAX).contains(&topic.len()) && topic.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    let remedy = format!("End it with up to {TOPIC_BYTES_MAX} letters, digits, `-` and `_`, as in `https://ntfy.sh/my-topic`.");
+    (!is_valid).then(|| Code::NoTopic.warn("The `url` has no valid topic, so no message arrives.", remedy).at("url"))
+}
+
+fn shared_check(target: &Target) -> Option<Warning> {
     let mut teams = target.folders.iter().map(|folder| folder.split('/').next());
     let who = match teams.next() {
         _ if target.kind != TargetKind::Healthchecks => return None,

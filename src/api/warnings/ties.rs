@@ -63,6 +63,19 @@ pub fn not_on_same_worker(spec: &JobSpec, around: &dyn Around) -> Option<Warning
     Some(Code::NotOnSameWorker.warn(text, "Add the label to `worker_selector` of the root.").at("worker_selector"))
 }
 
+/// People set `same_worker` for the files on that worker. With a mount, a template or a network, the author has thought of sharing.
+pub fn files_not_shared(spec: &JobSpec, around: &dyn Around) -> Option<Warning> {
+    spec.container.as_ref().filter(|it| it.mounts.is_empty() && it.template.is_none() && it.network.is_none())?;
+    let is_tied = match spec.after.first() {
+        None => spec.same_worker,
+        // Steps with other edges often only send a message.
+        Some(edge) => edge.on == On::Success && !spec.fan_out.is_some_and(|it| it.each_worker) && root(&edge.job, around)?.spec.same_worker,
+    };
+    let text = "The flow has `same_worker`, but this container shares no files with the worker or with other steps.";
+    let remedy = "Add their folder to `container.mounts`, or on Kubernetes a volume to a Pod template.";
+    is_tied.then(|| Code::FilesNotShared.warn(text, remedy).at("container"))
+}
+
 pub fn root(name: &str, around: &dyn Around) -> Option<Job> {
     std::iter::successors(around.job(name), |job| around.job(&job.spec.after.first()?.job)).take(ANCESTORS_MAX).last()
 }

@@ -1,8 +1,15 @@
 //! The likely mistakes in the times of a job.
 
 use chrono_flow_model::runs::ending::capital;
-use chrono_flow_model::schedule::{self, Agenda, JobFires};
-use chrono_flow_model::{CatchUp, Code, Job, Overlap, UnixMs, Warning};
+use chrono_flow_model::schedule::{self, Agenda, JobFires, LocalClock};
+use chrono_flow_model::{CatchUp, Code, Job, JobSpec, Overlap, UnixMs, Warning};
+
+use super::ties::Around;
+
+/// The length of a day on which the clocks go back.
+const DAY_MS_MAX: i64 = 25 * 3_600_000;
+/// A daily job has at most this many runs from one such day ago to the end of today.
+const DAILY_RUNS_MAX: usize = 3;
 
 /// Those that a preview of the schedule can have, too.
 pub fn of_schedule(job: &Job, agenda: Option<&Agenda>, after: UnixMs) -> Vec<Warning> {
@@ -73,4 +80,31 @@ pub fn of_moves(job: &Job, agenda: &Agenda, old: Option<&Agenda>, now: UnixMs) -
         Code::MovedRunWaits.warn(format!("The run of {} has already moved to {}.{more}", first.from, first.to), fate)
     });
     first_lost.into_iter().chain(first_waiting).filter(|warning| !warning.is_among(&spec.ignore_warnings)).collect()
+}
+
+/// For an edit that moves the only run of today across the present. It can't tell what has run if `old` is itself of today.
+pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs) -> Option<Warning> {
+    if old.spec.schedule == new.schedule && old.spec.time_zone == new.time_zone || !old.spec.is_enabled || !new.is_enabled {
+        return None;
+    }
+    let clock = LocalClock::of(new);
+    let today = Some(clock.date(now)).filter(|today| clock.date(old.updated_at) < *today)?;
+    let only_run = |spec: &JobSpec| {
+        let since = now - DAY_MS_MAX;
+        let runs = around.agenda(&Job { effective_from: since, spec: spec.clone(), ..*old })?.runs(since, since).map(|due| due.at);
+        let runs = Vec::from_iter(runs.take_while(|at| clock.date(*at) <= today).take(DAILY_RUNS_MAX + 1));
+        let is_only = runs.len() <= DAILY_RUNS_MAX && runs.iter().filter(|at| clock.date(**at) == today).count() == 1;
+        runs.last().copied().filter(|_| is_only)
+    };
+    let before = only_run(&old.spec)?;
+    let after = only_run(new).filter(|after| (*after > now) != (before > now))?;
+    let [old_time, new_time] = [before, after].map(|at| clock.time(at));
+    let warning = if after > now {
+        let text = format!("The job runs twice today: it was due at {old_time}, and is due again at {new_time}.");
+        Code::TodayChanged.warn(text, "If once is enough, skip its next run after this change.")
+    } else {
+        let text = format!("The job does not run today: it is no longer due at {old_time}, and {new_time} has passed.");
+        Code::TodayChanged.warn(text, "Run the job by hand if it is needed.")
+    };
+    Some(warning.at("schedule")).filter(|warning| !warning.is_among(&new.ignore_warnings))
 }

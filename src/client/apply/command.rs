@@ -40,10 +40,13 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     progress.say("Comparing the documents with the server");
     let recognised = release_2::recognise(&mut documents.read, &there);
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
-    let mut warnings = review::warnings::all(&documents, &plan, &there, recognised, screen.now);
+    let mut warnings = review::warnings::all(&documents, &plan, &timers::with_hooks(api, &plan.steps, &there), recognised, screen.now);
     warnings.splice(..0, spare_shared(&mut plan.steps, &documents.read, rights(&who)));
     let policies = policies(api, &plan.steps);
     warnings.extend(review::warnings::under_policies(&plan.steps, &policies));
+    if command.dry_run {
+        warnings.splice(..0, send::foreseen_warnings(api, &plan.steps));
+    }
     add_effects(api, &mut plan, screen.now);
     let refusals = timers::losses(api, &mut plan, command.force)?;
     ties::arrange(&mut plan, &there, documents.broken.is_empty());

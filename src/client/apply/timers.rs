@@ -1,16 +1,20 @@
 //! Finds the steps of a plan that need `--force`, because timers or deliveries would be lost, and the hooks that it has broken.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
 use crate::screen::note;
-use chrono_flow_api::documents::kinds::AFTER;
+use chrono_flow_api::documents::existing::{self, There};
+use chrono_flow_api::documents::kinds::{AFTER, HOOK, Kind};
 use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
-use chrono_flow_model::hooks::HookInfo;
+use chrono_flow_model::hooks::{Hook, HookInfo};
 use chrono_flow_model::{JobId, JobSpec};
+
+use super::existing::list;
 
 /// Adds the losses to the plan. Returns the refusal that each changed job would get.
 pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<JobId, Failure>, Failure> {
@@ -36,6 +40,21 @@ pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<
         }
     }
     Ok(refusals)
+}
+
+/// Adds the hooks that these steps may break, and the later steps of their jobs. They only serve warnings, so an error adds nothing.
+pub fn with_hooks<'a>(api: &Api, steps: &[Step], there: &'a There) -> Cow<'a, There> {
+    let read = || {
+        let kind = Kind::of_key(HOOK);
+        let mut hooks = Vec::new();
+        list(api, kind, None, |hook| hooks.push(hook)).ok()?;
+        hooks.retain(|hook| hook[field!(Hook, job)].as_str().is_some_and(|job| there.contains_key(&(Kind::job().key, job.to_owned()))));
+        let mut all = (!hooks.is_empty()).then(|| there.clone())?;
+        hooks.into_iter().for_each(|hook| existing::add(&mut all, kind, hook));
+        list(api, Kind::job(), None, |job| existing::add(&mut all, Kind::job(), job)).ok()?;
+        Some(all)
+    };
+    steps.iter().any(is_risky).then(read).flatten().map_or(Cow::Borrowed(there), Cow::Owned)
 }
 
 /// Names the hooks that refuse their calls after these steps. An older server has no hooks.

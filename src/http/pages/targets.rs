@@ -13,7 +13,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::warnings::settings::of_target;
+use chrono_flow_api::warnings::settings::{no_topic, of_target};
 use chrono_flow_engine::api::{EngineError, NotificationsChange};
 use chrono_flow_model::input::words;
 use chrono_flow_model::{Announcements, Misfit, Target, TargetKind};
@@ -40,7 +40,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let known =
         context.engine.notifications().targets.into_iter().find(|(name, target, _)| name == wanted && context.engine.manages(target));
     let shown = match known {
-        Some((name, draft, _)) => Shown { name, draft: draft.without_secrets(), ..Shown::default() },
+        Some((name, draft, _)) => {
+            let news = no_topic(&draft).map(|warning| (false, warning.to_string()));
+            Shown { name, draft: draft.without_secrets(), news, has_key: false }
+        }
         None => Shown { news: (!wanted.is_empty()).then(|| (false, format!("There is no target `{wanted}`."))), ..Shown::default() },
     };
     show(&context, &request, StatusCode::OK, &shown)

@@ -21,7 +21,7 @@ use chrono_flow_api::views::cluster::{
     ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer,
 };
 use chrono_flow_api::views::jobs::FolderListed;
-use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
+use chrono_flow_api::views::jobs::batch::{BatchResults, BatchWarnings, NewJobs};
 use chrono_flow_api::views::jobs::folders::{FolderSettings, PolicyInfo};
 use chrono_flow_api::views::jobs::timers::{SetTimer, TimerBatch, TimerQueueView, TimerResults, TimerView};
 use chrono_flow_api::views::jobs::{FolderChanged, JobView, Next, Preview};
@@ -93,6 +93,9 @@ pub const ROUTES: &[Route] = &[
         .heeds(KEY)
         .reads(named::<NewJobs>)
         .answers(&[(200, Json(named::<BatchResults>))]),
+    route("POST", "/jobs/check", EDITOR, "Checks the secrets and containers of several jobs. Changes nothing.", by!(batch::check))
+        .reads(named::<NewJobs>)
+        .answers(&[(200, Json(named::<BatchWarnings>))]),
     route("GET", "/jobs/by-name/{name}", ANY_ROLE, "Returns the job with this name.", by!(jobs::read_by_name))
         .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])

@@ -58,6 +58,7 @@ const ON_PAGES: &[(&[&str], &str, &str)] = &[
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("POST /schedules/preview", "It changes nothing. The form of a job has the preview."),
     ("POST /jobs/{id}/preview", "It changes nothing. The form of a job names the timers that are in the way."),
+    ("POST /jobs/check", "It changes nothing. The plan of an import has the same warnings."),
     ("POST /notifications/compare", "It changes nothing. The plan of an import compares secrets."),
     ("POST /hooks/{name}", "Only another service calls it, with the key of the hook."),
     ("POST /backup", "It changes nothing. A browser would not check the file, and would save the secret readable for others."),

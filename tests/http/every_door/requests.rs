@@ -22,7 +22,7 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         ("PUT", "/jobs/{id}/timers/{key}") => return (target + "-2", Body::Json(Some(json!({"at": "in 1d"}).to_string()))),
         ("POST", "/jobs/{id}/timers") => json!({"set": [{"key": "new", "at": "in 1d"}]}),
         ("POST", "/ui/timers") => return (target, Body::Form(format!("job={job}&key=new&at=1d"))),
-        ("POST", "/jobs/batch") => json!({"jobs": []}),
+        ("POST", "/jobs/batch" | "/jobs/check") => json!({"jobs": []}),
         ("PUT", "/jobs/{id}" | "/jobs/by-name/{name}") => written,
         ("PATCH", "/folders/{path}") => json!({"pause": null}),
         ("PUT", "/targets/{target}") => chat_of_a(),
@@ -104,7 +104,7 @@ pub fn is_list(method: &str, pattern: &str) -> bool {
     ];
     let pages = ["/ui/", "/ui/jobs", "/ui/runs", "/ui/why", "/ui/cluster", "/ui/new", "/ui/preview"];
     // These check each object by itself, and answer with its result.
-    if ["/jobs/batch", "/ui/import", "/notifications/compare"].contains(&pattern) {
+    if ["/jobs/batch", "/jobs/check", "/ui/import", "/notifications/compare"].contains(&pattern) {
         return true;
     }
     (method == "GET" || pattern == "/schedules/preview") && (lists.contains(&pattern) || pages.contains(&pattern))

@@ -7,7 +7,8 @@ use chrono_flow_model::JobSpec;
 use serde_json::Value;
 
 /// Beginnings of the paths that the workload leaves out, each with its reason.
-const LEFT_OUT: [(&str, &str); 12] = [
+const LEFT_OUT: [(&str, &str); 13] = [
+    ("/jobs/check", "it changes nothing"),
     ("/jobs/{id}/preview", "it changes nothing"),
     ("/schedules/preview", "it changes nothing"),
     ("/notifications/compare", "it changes nothing"),

@@ -1,20 +1,21 @@
 //! The warnings about documents and their plan, each with its place.
 
-use std::cell::RefCell;
-use std::collections::HashMap;
+use std::cell::{LazyCell, OnceCell, RefCell};
+use std::collections::{BTreeSet, HashMap};
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::documents::calendars::Calendars;
-use crate::documents::existing::{There, granted_folders, lies_in_any_form};
-use crate::documents::kinds::{CALENDAR, Kind};
+use crate::documents::existing::{self, There, granted_folders, lies_in_any_form};
+use crate::documents::kinds::{AFTER, CALENDAR, HOOK, Kind};
 use crate::documents::names::names;
 use crate::documents::plan::{Accepted, Action, Changes, Step};
 use crate::policy_warnings;
 use crate::views::fields::{field, fields};
 use crate::views::jobs::folders::PolicyInfo;
 use crate::warnings::{self, Around, settings};
+use chrono_flow_model::hooks::Hook;
 use chrono_flow_model::input::tree::{Document, Documents, Place};
 use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::schedule::{Agenda, JobFires};
@@ -48,10 +49,34 @@ pub fn all(documents: &Documents, plan: &Changes, there: &There, recognised: Vec
         let place = |warning: &Warning| warning.field.as_ref().map_or_else(|| document.place.clone(), |path| document.place_of(path));
         all.extend(found.into_iter().filter(|warning| !warning.is_among(&silenced)).map(|warning| (place(&warning), warning)));
     }
+    all.extend(broken_hooks(&planned, &documents.read));
     // Few warnings are shown, and those about what this plan does to others' work must be among them.
-    let urgent = [Code::PauseReplaced, Code::JobResumed, Code::PauseKept, Code::MayRunTwice, Code::LooksRenamed];
+    let urgent = [
+        Code::PauseReplaced,
+        Code::JobResumed,
+        Code::PauseKept,
+        Code::MayRunTwice,
+        Code::LooksRenamed,
+        Code::HookBroken,
+        Code::TodayChanged,
+    ];
     all.sort_by_key(|(_, warning)| !urgent.iter().any(|code| warning.is(*code)));
     all
+}
+
+/// The hooks without a document that fit their jobs only before the plan.
+fn broken_hooks(planned: &Planned, documents: &[Document]) -> Vec<(Place, Warning)> {
+    let kind = Kind::of_key(HOOK);
+    let named = existing::names(documents, kind);
+    let hooks = BTreeSet::from_iter(planned.there.keys().filter(|(key, _)| *key == HOOK).map(|(_, name)| name.as_str()));
+    let no_changes = Changes::default();
+    let before = LazyCell::new(|| Planned::new(&no_changes, planned.there, planned.now));
+    let kept = hooks.into_iter().filter(|name| planned.step(kind, name).is_none() && !named.iter().any(|other| other == name));
+    let check = |name: &str| {
+        let warning = planned.of_hook(name).filter(|_| before.of_hook(name).is_none())?;
+        Some((Place::of_file(&format!("hook `{name}`")), warning))
+    };
+    kept.filter_map(check).collect()
 }
 
 /// The warnings about the changed jobs under these policies. Only the server can judge a policy that the plan changes.
@@ -76,6 +101,8 @@ struct Planned<'a> {
     names: HashMap<String, &'a str>,
     /// The jobs that others name.
     named: RefCell<HashMap<String, Option<Job>>>,
+    /// The children of each job, by the normal form of its name.
+    children: OnceCell<HashMap<String, Vec<&'a str>>>,
     now: UnixMs,
 }
 
@@ -84,7 +111,7 @@ impl<'a> Planned<'a> {
         let steps: HashMap<_, _> = plan.steps.iter().map(|step| ((step.kind.key, step.name.as_str()), step)).collect();
         let all = there.keys().map(|(key, name)| (*key, name.as_str())).chain(steps.keys().copied());
         let names = all.filter(|(key, _)| *key == Kind::job().key).map(|(_, name)| (composed(name), name)).collect();
-        Planned { steps, there, calendars: &plan.calendars_after, names, named: RefCell::default(), now }
+        Planned { steps, there, calendars: &plan.calendars_after, names, named: RefCell::default(), children: OnceCell::new(), now }
     }
 
     fn step<'s>(&'s self, kind: &Kind, name: &'s str) -> Option<&'s Step> {
@@ -109,13 +136,55 @@ impl<'a> Planned<'a> {
         match kind.key {
             "access" => granted_folders(document).filter(is_job).map(settings::grant_on_job).collect(),
             "target" => self.read::<Target>(kind, name).as_ref().and_then(settings::of_target).into_iter().collect(),
+            HOOK => self.of_hook(name).into_iter().collect(),
             CALENDAR => {
                 let texts = self.read::<Calendar>(kind, name).unwrap_or_default().warnings();
                 texts.into_iter().map(|text| Code::CalendarEntry.warn(text, "Check its dates.")).collect()
             }
-            _ if kind.is_job() => self.read_job(name).map_or(Vec::new(), |job| warnings::of_job(&job, self, self.now)),
+            _ if kind.is_job() => {
+                let Some(job) = self.read_job(name) else { return Vec::new() };
+                warnings::of_job(&job, self, self.now).into_iter().chain(self.today_changed(&job.spec)).collect()
+            }
             _ => Vec::new(),
         }
+    }
+
+    fn today_changed(&self, new: &JobSpec) -> Option<Warning> {
+        let old = &*self.step(Kind::job(), &new.name)?.there;
+        let created_at = UnixMs::deserialize(&old[field!(Job, created_at)]).ok()?;
+        let updated_at = UnixMs::deserialize(&old[field!(Job, updated_at)]).ok()?;
+        let spec = JobSpec::deserialize(old).ok()?;
+        let old = Job { id: JobId(0), revision: 0, created_at, updated_at, effective_from: updated_at, spec };
+        warnings::times::today_changed(&old, new, self, self.now)
+    }
+
+    fn of_hook(&self, name: &str) -> Option<Warning> {
+        let hook: Hook = self.read(Kind::of_key(HOOK), name)?;
+        // A job with an unknown parent may be only a stand-in.
+        let first = self.job(&hook.job).filter(|job| job.spec.after.iter().all(|edge| self.job(&edge.job).is_some()))?.spec;
+        let misfit = hook.check_parameters(&first, &self.later_steps(&first.name)).err()?;
+        let text = format!("With these documents, it can't start `{}`: {misfit}.", first.name);
+        Some(Code::HookBroken.warn(text, "Change the `parameters` of the hook or of the job.").at(field!(Hook, parameters)))
+    }
+
+    fn later_steps(&self, first: &str) -> Vec<JobSpec> {
+        let children = self.children.get_or_init(|| {
+            let mut children: HashMap<String, Vec<&str>> = HashMap::new();
+            for name in self.names.values() {
+                let after = match self.step(Kind::job(), name) {
+                    Some(step) => step.fields.get(AFTER),
+                    None => self.there.get(&(Kind::job().key, (*name).to_owned())).and_then(|job| job.get(AFTER)),
+                };
+                names(after).iter().for_each(|parent| children.entry(composed(parent)).or_default().push(name));
+            }
+            children
+        });
+        let mut found = BTreeSet::new();
+        let mut next = vec![first];
+        while let Some(name) = next.pop() {
+            next.extend(children.get(&composed(name)).into_iter().flatten().copied().filter(|child| found.insert(*child)));
+        }
+        found.into_iter().filter_map(|name| Some(self.job(name)?.spec)).collect()
     }
 }
 

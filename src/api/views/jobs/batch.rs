@@ -28,6 +28,13 @@ pub struct BatchResults {
     pub results: Vec<BatchResult>,
 }
 
+/// The warnings about the secrets and containers of several jobs.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct BatchWarnings {
+    /// One result for each job, in the order of the request. An invalid job has no warnings.
+    pub results: Vec<Warnings>,
+}
+
 /// The result for one job.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct BatchResult {

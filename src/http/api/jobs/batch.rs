@@ -1,4 +1,4 @@
-//! `POST /jobs/batch`: creates several jobs, with ids in their order.
+//! `POST /jobs/batch`: creates several jobs, with ids in their order. `POST /jobs/check` only finds their warnings.
 
 use std::sync::Arc;
 
@@ -11,21 +11,17 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::{job_json, json};
-use chrono_flow_api::views::jobs::batch::{BatchResult, BatchResults, NewJobs};
+use chrono_flow_api::views::jobs::batch::{BatchResult, BatchResults, BatchWarnings, NewJobs};
 use chrono_flow_engine::api::EngineError;
 use chrono_flow_model::JobId;
 
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
-    let mut body = request.object().await?;
-    // Each job has its own error, so the rest of the body is checked without their fields.
-    let items = body.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
-    let jobs: Vec<Map<String, Value>> = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
-    json::read::<NewJobs>(body, &context.present())?;
+    let jobs = read_jobs(&context, &mut request).await?;
     let may_warn = jobs.iter().any(|job| ["env", "http", "container"].iter().any(|field| job.contains_key(*field)))
         || context.engine.workers().iter().any(|worker| worker.only_containers);
     let warnings = |id| {
         let job = may_warn.then(|| context.engine.job(id)).into_iter().flatten();
-        job.flat_map(|job| lookup::warnings::of_secrets(&context, &job.spec).into_iter().chain(context.engine.container_warning(&job.spec)))
+        job.flat_map(|job| lookup::warnings::of_workers(&context, &job.spec))
     };
     let result = |created: Result<JobId, Problem>| match created {
         Ok(id) => BatchResult { id: Some(id), error: None, warnings: warnings(id).collect() },
@@ -33,6 +29,25 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     };
     let results = create_all(&context, jobs, request.key()?).await?.into_iter().map(result).collect();
     reply::json(StatusCode::OK, &BatchResults { results })
+}
+
+pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
+    let jobs = read_jobs(&context, &mut request).await?;
+    context.engine.catch_up().await;
+    let warnings = move |job: &Map<String, Value>| {
+        job_json::parse(job, None, context.reading()).iter().flat_map(|spec| lookup::warnings::of_workers(&context, spec)).collect()
+    };
+    let results = tokio::task::spawn_blocking(move || jobs.iter().map(warnings).collect()).await.map_err(Problem::internal)?;
+    reply::json(StatusCode::OK, &BatchWarnings { results })
+}
+
+async fn read_jobs(context: &Context, request: &mut Request) -> Result<Vec<Map<String, Value>>, Problem> {
+    let mut body = request.object().await?;
+    // Each job has its own error, so the rest of the body is checked without their fields.
+    let items = body.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
+    let jobs: Vec<Map<String, Value>> = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
+    json::read::<NewJobs>(body, &context.present())?;
+    Ok(jobs)
 }
 
 /// Returns one result for each job. With the same `key`, no job is created twice.

@@ -116,7 +116,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     check_container(&object, Some(&current))?;
     let expected = expected(tags.as_ref(), &object, &current);
     let changed = context.engine.change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester).await?;
-    answer_changed(&context, changed, Some(&current.spec.name)).await
+    answer_changed(&context, changed, Some(&current)).await
 }
 
 /// `PATCH /jobs/{id}`
@@ -124,7 +124,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     let patch = request.patch().await?;
     let (turn, mut tried) = (context.patches.take(id).await, 0);
-    let old_name = context.engine.job_names(&[id]).pop();
+    let old = context.engine.job(id);
     for attempt in 1..=PATCH_NAMES_MAX {
         let mut requester = context.caller.requester(request.key()?);
         // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
@@ -142,8 +142,8 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
         // The ledger refuses a change of an outdated revision, so the first attempt does not ask the leader for the current one. Only a
         // refusal by this controller needs it.
         let mut outcome = None;
-        if let Some(known) = context.engine.job(id).filter(|_| attempt == 1)
-            && let Ok(change) = patched(&known, true)
+        if let Some(known) = old.as_ref().filter(|_| attempt == 1)
+            && let Ok(change) = patched(known, true)
         {
             outcome = Some(context.engine.change_or_force(change, is_forced(&request)?, requester.clone()).await);
             if matches!(outcome, Some(Err(EngineError::Forbidden(_) | EngineError::Conflict(_))))
@@ -164,7 +164,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             Err(EngineError::Stale { .. }) => {}
             outcome => {
                 drop(turn);
-                return answer_changed(&context, outcome?, old_name.as_deref()).await;
+                return answer_changed(&context, outcome?, old.as_ref()).await;
             }
         }
     }
@@ -194,7 +194,7 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
     let changed = context.engine.change_or_force(JobChange::PutByName { expected, spec }, is_forced(&request)?, requester).await?;
-    answer_changed(&context, changed, None).await
+    answer_changed(&context, changed, current.as_ref()).await
 }
 
 /// `DELETE /jobs/{id}`
@@ -245,7 +245,7 @@ fn is_forced(request: &Request) -> Result<bool, Problem> {
     Ok(request.query.boolean("force")? == Some(true))
 }
 
-async fn answer_changed(context: &Context, changed: Changed, old_name: Option<&str>) -> Answer {
+async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>) -> Answer {
     // The job may have been deleted in the meantime.
     let job = changed.job.ok_or_else(Problem::no_such_job)?;
     // A new job has no runs, so the database is not asked.
@@ -254,7 +254,7 @@ async fn answer_changed(context: &Context, changed: Changed, old_name: Option<&s
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
-    warnings.extend(lookup::warnings::of_job(context, &job, old_name));
+    warnings.extend(lookup::warnings::of_job(context, &job, old));
     warnings.extend(context.engine.hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")

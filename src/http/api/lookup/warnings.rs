@@ -23,18 +23,21 @@ impl Around for Seen<'_> {
     }
 }
 
-/// `old_name` is the name of the job before a change.
-pub fn of_job(context: &Context, job: &Job, old_name: Option<&str>) -> Vec<Warning> {
+/// `old` is the job before a change.
+pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
+    let old_name = old.map(|old| &*old.spec.name);
     let mut around = context.engine.policies(Some(&policy_warnings::without_blank_parts(&job.spec.name)));
     around.extend(old_name.filter(|old| **old != *job.spec.name).into_iter().flat_map(|old| context.engine.policies(Some(old))));
     let mut found = warnings::of_job(job, &Seen(context), context.now_to_show());
+    found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), context.now_to_show())));
     found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
     found.extend(context.engine.container_warning(&job.spec));
     found
 }
 
-pub fn of_secrets(context: &Context, job: &JobSpec) -> Vec<Warning> {
-    warnings::secrets::unknown(job, &Seen(context))
+/// Those about secrets and containers. A plan can't find them in the documents.
+pub fn of_workers(context: &Context, job: &JobSpec) -> Vec<Warning> {
+    warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.container_warning(job)).collect()
 }
 
 pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {

@@ -14,7 +14,7 @@ use chrono_flow_api::documents::import::release_2;
 use chrono_flow_api::documents::kinds::{CALENDAR, DELETED_LINKS, HOOK, Kind, LOCK};
 use chrono_flow_api::documents::ties::linked_jobs;
 use chrono_flow_api::views::calendars::CalendarView;
-use chrono_flow_api::views::fields::fields;
+use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::jobs::FolderListed;
 use chrono_flow_api::views::summaries::JobSummary;
 use chrono_flow_model::input::tree::Document;
@@ -34,6 +34,7 @@ pub fn job(context: &Context, job: &Job) -> Value {
     let mut thing = json!(job.spec);
     let [id, revision, created_at] = fields!(JobSummary, id, revision, created_at);
     (thing[id], thing[revision], thing[created_at]) = (json!(job.id), json!(job.revision), json!(job.created_at));
+    thing[field!(Job, updated_at)] = json!(job.updated_at);
     if !job.spec.after.is_empty() || !job.spec.needs.is_empty() {
         thing[DELETED_LINKS] = json!(context.engine.deleted_links(job.id));
     }
@@ -79,7 +80,7 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
                 tokio::task::coop::consume_budget().await;
             }
         }
-        if !names.is_empty() || existing::is_named(kind, documents, &there) {
+        if !names.is_empty() || kind.key == HOOK || existing::is_named(kind, documents, &there) {
             things = settings(context, kind, |path| kind.is_pruned_with_jobs() || names.contains(path)).await?.unwrap_or_default();
         }
         things.into_iter().for_each(|thing| existing::add(&mut there, kind, thing));
@@ -102,28 +103,31 @@ async fn other_jobs(context: &Context, documents: &[Document]) -> Vec<String> {
     names
 }
 
-/// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only their edges, shards and times.
+/// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only a few of their fields.
 async fn add_flows(context: &Context, documents: &[Document], there: &mut There) {
     let (engine, kind, mut seen) = (&context.engine, Kind::job(), HashSet::new());
     let own = there.keys().filter(|(key, _)| *key == kind.key).map(|(_, name)| name.clone());
     let names: HashSet<String> = own.chain(documents.iter().flat_map(|document| linked_jobs(&document.fields))).collect();
+    let has_hooks = there.keys().any(|(key, _)| *key == HOOK) || !existing::names(documents, Kind::of_key(HOOK)).is_empty();
     for name in names {
         tokio::task::coop::consume_budget().await;
         let Some(named) = engine.job_named(&engine.job_meant(&name).await).filter(|job| !seen.contains(&job.id)) else { continue };
         let flow = engine.job_flow(named.id).steps.into_iter().filter_map(|step| step.job_id).chain([named.id]);
         for Job { id, spec, .. } in flow.filter(|id| seen.insert(*id)).filter_map(|id| engine.job(id)) {
-            let ties = || {
-                let JobSpec { after, fan_out, schedule, time_zone, calendar, when_closed, business_days, .. } = spec.clone();
-                let mut thing =
-                    json!(JobSpec { after, fan_out, schedule, time_zone, calendar, when_closed, business_days, ..JobSpec::default() });
-                thing[DELETED_LINKS] = json!(engine.deleted_links(id));
-                thing
-            };
             if !there.contains_key(&(kind.key, spec.name.to_string())) {
-                let mut thing = ties();
-                thing[kind.key] = json!(spec.name);
+                let mut thing = json!(ties(spec, has_hooks));
+                thing[DELETED_LINKS] = json!(engine.deleted_links(id));
                 existing::add(there, kind, thing);
             }
         }
     }
+}
+
+/// The fields that matter to other jobs, and to hooks.
+fn ties(spec: JobSpec, has_hooks: bool) -> JobSpec {
+    let JobSpec { name, after, fan_out, same_worker, worker_selector, parameters, parameter_rules, .. } = spec;
+    let JobSpec { schedule, time_zone, calendar, when_closed, business_days, .. } = spec;
+    let times = JobSpec { schedule, time_zone, calendar, when_closed, business_days, ..JobSpec::default() };
+    let ties = JobSpec { name, after, fan_out, same_worker, worker_selector, ..times };
+    if has_hooks { JobSpec { parameters, parameter_rules, ..ties } } else { ties }
 }

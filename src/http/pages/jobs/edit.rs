@@ -156,7 +156,7 @@ impl<'a> Editing<'a> {
         let Ok(spec) = job_json::parse(&fields, self.current.as_ref(), context.reading()) else { return Vec::new() };
         let now = context.now_to_show();
         let job = Job { id: JobId(0), revision: 1, created_at: now, updated_at: now, effective_from: now, spec };
-        lookup::warnings::of_job(context, &job, self.current.as_ref().map(|old| &*old.spec.name))
+        lookup::warnings::of_job(context, &job, self.current.as_ref())
     }
 
     /// Wrong values move to the other view too. Only input that has no place there prevents the switch.
