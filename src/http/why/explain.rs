@@ -51,9 +51,10 @@ fn explain_history(facts: &Facts) -> Explanation {
     let used = manual.and_then(|run| facts.records.iter().find(|record| record.revision == run.job_revision));
     let Some(record) = used.or_else(|| facts.as_step()).or_else(|| facts.in_force(facts.at)) else {
         let first = facts.records.last().map_or(facts.at, |record| record.effective_from);
-        explanation.answer = match facts.records.last().filter(|record| record.revision > 1) {
-            Some(_) => format!("The history of this job begins later, at {first}."),
-            None => format!("The job did not exist yet. It was created at {first}."),
+        explanation.answer = match facts.records.last() {
+            Some(record) if record.revision > 1 => format!("The history of this job begins later, at {first}."),
+            Some(record) if record.updated_at <= facts.at => format!("The job had just been created. Its schedule counts from {first}."),
+            record => format!("The job did not exist yet. It was created at {}.", record.map_or(first, |record| record.updated_at)),
         };
         return explanation;
     };

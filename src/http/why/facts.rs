@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::{TimerQueueView, TimerView};
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::{
-    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, Trigger, UnixMs, WorkerInfo,
+    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, RunId, Trigger, UnixMs, WorkerInfo,
 };
 
 /// An instant without seconds stands for its whole minute.
@@ -45,6 +46,10 @@ pub struct Facts {
     pub queued_part: Option<Run>,
     /// The flow of the last backfill for the instant.
     pub backfilled_flow: Option<Flow>,
+    /// The obstacles to a resume of these two flows, by their ids.
+    pub obstacles: Vec<(RunId, Obstacle)>,
+    /// Whether the role of the caller allows no repair.
+    pub needs_operator: bool,
     /// The last flow of a root before the instant.
     pub earlier_flow: Option<Flow>,
     /// For a step: the name of its root and the facts about it, if the caller may see it.

@@ -29,11 +29,17 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     let has_work_left = verdict.has_work_left() && verdict != Verdict::new(OccurrenceResult::Excused, Cause::Superseded);
     // Times that were skipped together take a backfill.
     let can_repair = has_work_left && !is_open && run.skipped_count.is_none() && facts.present.is_some() && facts.at <= facts.now;
+    if can_repair && facts.needs_operator {
+        explanation.advice.push("Ask somebody with the role `operator` for a repair.".to_owned());
+    }
     // The flow that counts knows best which work is left.
     let counting = facts.backfilled_flow.as_ref().filter(|flow| facts.occurrence().is_some_and(|it| it.flow_id == Some(flow.id)));
     let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
-        explanation.advice.push(if flow.has_run_final_step() {
+        let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id);
+        explanation.advice.push(if let Some((_, obstacle)) = obstacle {
+            obstacle.advice(run.id)
+        } else if flow.has_run_final_step() {
             format!(
                 "A final step may have undone earlier steps. Name the first to repeat: `chrono-flow run resume {} --from STEP`.",
                 run.id

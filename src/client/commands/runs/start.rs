@@ -22,7 +22,7 @@ use chrono_flow_model::input::pairs;
 use chrono_flow_model::{Reason, RunState, WaitKind};
 
 use super::describe::ending;
-use super::flows::output;
+use super::flows::{advice, output};
 use super::member::{Flow, JobFlow, Member};
 use super::waiting;
 
@@ -73,11 +73,13 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
         };
         return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job {why}")));
     }
-    if is_part {
+    let may_repair = advice::may_repair(api);
+    if is_part && may_repair {
         note(format_args!("note: this runs all parts. To repeat only those that did not succeed: chrono-flow run resume {id}"));
     }
     let due = times::local(run.scheduled_at, &screen.zone);
-    note(format_args!("note: the new run is due now. To keep the due time {due}: chrono-flow run repeat {id}"));
+    let remedy = if may_repair { format!("chrono-flow run repeat {id}") } else { "ask somebody with the role `operator`".to_owned() };
+    note(format_args!("note: the new run is due now. To keep the due time {due}: {remedy}"));
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 

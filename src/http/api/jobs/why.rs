@@ -11,13 +11,14 @@ use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::why::{self, Facts, MINUTE_MS, Present, Timers};
+use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::{
-    AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Reason, Run, RunState,
-    UnixMs,
+    AuditRecord, BackfillRequest, DeadlineState, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason, Run,
+    RunId, RunState, UnixMs, WorkerId, WorkerState,
 };
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
@@ -25,6 +26,9 @@ use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 const RUNS_MAX: u32 = 1_000;
 const REVISIONS_MAX: u32 = 1_000;
 const TIMERS_MAX: usize = 200;
+/// The answer for a root checks this many steps, and has this many of their warnings.
+const STEPS_MAX: usize = 50;
+const STEP_WARNINGS_MAX: usize = 5;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
 
@@ -70,6 +74,8 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         facts = read(context, id, to, None).await?.unwrap_or(facts);
     }
     facts.timers = timers;
+    facts.obstacles = facts.flow.iter().chain(&facts.backfilled_flow).filter_map(|flow| obstacle(context, flow)).collect();
+    facts.needs_operator = !context.caller.rights.over_any().has(Permit::Operate);
     let mut explanation = Explanation { at, ..why::explain(&facts) };
     for other in facts.others_of_day().unwrap_or_default() {
         if let Some(aside) = read(context, id, other, None).await?.and_then(|facts| facts.aside()) {
@@ -94,7 +100,24 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     // The record can't show that a success hides a failure, or that a step will never run.
     let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job, None));
     explanation.advice.extend(warnings.map(|warning| format!("Warning about the present job: {warning}")));
+    if !is_step {
+        explanation.advice.extend(warnings_of_steps(context, id));
+    }
     Ok(Some(explanation))
+}
+
+fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
+    let is_ready = |id: &WorkerId| context.engine.workers().iter().any(|worker| worker.id == *id && worker.state == WorkerState::Ready);
+    Some((flow.id, Obstacle::find(flow, |id| Some(context.engine.job(id)?.spec), is_ready)?))
+}
+
+fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {
+    let steps = context.engine.job_flow(root).steps.into_iter().skip(1).take(STEPS_MAX).filter_map(|step| context.engine.job(step.job_id?));
+    let all = steps.flat_map(|step| {
+        let warnings = lookup::warnings::of_job(context, &step, None).into_iter();
+        warnings.map(move |warning| format!("Warning about the step `{}`: {warning}", step.spec.name))
+    });
+    all.take(STEP_WARNINGS_MAX).collect()
 }
 
 /// The first instant after the time in question.

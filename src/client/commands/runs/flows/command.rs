@@ -40,7 +40,7 @@ pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }:
     if wait {
         return output::wait_for_flow(api, screen, &id, None);
     }
-    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(screen, flow, &id))
+    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(api, screen, flow, &id))
 }
 
 fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
@@ -64,7 +64,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
         note("the flow is resumed"); // An error of the wait must not look like a refusal.
         return output::wait_for_flow(api, screen, &id, Some(&before));
     }
-    answer.show(screen, |flow| tree::show(screen, flow, &id))
+    answer.show(screen, |flow| tree::show(api, screen, flow, &id))
 }
 
 /// A job means its newest flow. If that was idle, it means the one that keeps the job in trouble.
@@ -124,5 +124,5 @@ pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
             note("its final steps run after the first cancellation. A second one stops them");
         }
     }
-    answer.show(screen, |flow| tree::show(screen, flow, &id))
+    answer.show(screen, |flow| tree::show(api, screen, flow, &id))
 }

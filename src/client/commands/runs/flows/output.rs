@@ -18,7 +18,7 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
 use chrono_flow_model::{JobId, JobSpec, OccurrenceResult, RunId, RunState};
 
-use super::tree;
+use super::{advice, tree};
 
 /// The pause between two looks at a flow. A large flow takes long to read, so the pause is at least a multiple of that time.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -128,7 +128,7 @@ pub fn wait_for_flow(api: &Api, screen: &Screen, id: &str, before: Option<&Flow>
     } else {
         note(format_args!("flow: {}", tree::result(&flow)));
         note_occurrence(screen, occurrence.as_ref());
-        tree::advise(&flow, id);
+        advice::advise(api, &flow, id);
     }
     let is_undone = occurrence.and_then(|it| it.result.known()).is_some_and(OccurrenceResult::is_undone);
     Ok(u8::from(flow.state != RunState::Succeeded || is_undone))

@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::Api;
 use crate::cli::Format;
 use crate::commands::runs::describe::{reasons, took};
-use crate::commands::runs::member::{Flow, Member, Part, Step, state_name};
+use crate::commands::runs::member::{Flow, Part, Step, state_name};
 use crate::failure::Failure;
-use crate::screen::{Screen, listed, note, or_empty};
+use crate::screen::{Screen, listed, or_empty};
 use crate::times;
 use chrono_flow_api::documents::fields::{after_in_words, some_of};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_model::{Cause, On, Reason, RunState, Verdict};
+
+use super::advice::advise;
 
 /// A deeper step starts at the left margin again.
 const DEPTH_MAX: usize = 8;
@@ -83,7 +86,7 @@ pub fn show_jobs(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
 }
 
 /// `id` is any run of the flow.
-pub fn show(screen: &Screen, mut flow: Flow, id: &str) -> Result<(), Failure> {
+pub fn show(api: &Api, screen: &Screen, mut flow: Flow, id: &str) -> Result<(), Failure> {
     for step in flow.steps.iter_mut().filter(|step| flow.state == RunState::Lost && step.state.is_none()) {
         (step.job_name, step.state) = (Some("(not in the history)".to_owned()), Some(Open::Unknown("unknown".into())));
     }
@@ -115,7 +118,7 @@ pub fn show(screen: &Screen, mut flow: Flow, id: &str) -> Result<(), Failure> {
         ("slowest path", slowest(&flow)),
     ])?;
     screen.flush()?;
-    advise(&flow, id);
+    advise(api, &flow, id);
     Ok(())
 }
 
@@ -179,20 +182,6 @@ pub fn result(flow: &Flow) -> String {
     let start = flow.steps.iter().filter_map(|step| step.run.as_ref()?.run.started_at).min();
     let span = start.zip(flow.finished_at).map(|(start, end)| format!(" after {}", times::span(end.since(start))));
     format!("{}{} (steps: {})", flow.state, or_empty(span), counts(flow.steps.iter().map(|step| step.state.as_ref())))
-}
-
-pub fn advise(flow: &Flow, id: &str) {
-    let is_deleted = |member: &Member| member.run.reason.as_ref().is_some_and(|reason| *reason == Reason::Deleted);
-    if flow.is_resumable && flow.steps.iter().filter_map(|step| step.run.as_ref()).any(is_deleted) {
-        note(format_args!("a resume can't run a deleted step. To run the whole flow with today's steps: chrono-flow run repeat {id}"));
-    } else if let Some(step) = flow.steps.iter().find(|step| flow.is_resumable && step.is_final() && step.has_started()) {
-        note(format_args!(
-            "{} may have undone earlier steps. Name the first to repeat: chrono-flow run resume {id} --from STEP",
-            step.name()
-        ));
-    } else if flow.is_resumable {
-        note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
-    }
 }
 
 /// Of a long path, it names only the longest steps.

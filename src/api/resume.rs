@@ -1,0 +1,53 @@
+//! Finds the reason why a resume without `from` would not help, so that the client and "Why?" give the same advice. Pure.
+
+use std::fmt::Display;
+
+use chrono_flow_model::text::shell::flag;
+use chrono_flow_model::{Flow, JobId, JobSpec, RunState, WorkerId};
+
+/// The jobs of at most this many steps are read.
+const STEPS_READ_MAX: usize = 10;
+
+pub enum Obstacle {
+    /// The worker of a root with `same_worker` takes no runs.
+    WorkerAway { worker: WorkerId, root: String },
+    /// A step would refuse the same value again.
+    ValueRefused { step: String, parameter: String },
+}
+
+impl Obstacle {
+    /// `job` returns the present version.
+    pub fn find(flow: &Flow, job: impl Fn(JobId) -> Option<JobSpec>, is_ready: impl Fn(&WorkerId) -> bool) -> Option<Obstacle> {
+        let (root, later) = flow.steps.split_first().filter(|_| flow.is_resumable)?;
+        if let Some(run) = root.run.as_ref().filter(|run| run.state == RunState::Succeeded)
+            && let Some(root) = job(run.job_id).filter(|root| root.same_worker)
+            && let Some(worker) = run.worker_id.clone().filter(|worker| !is_ready(worker))
+        {
+            return Some(Obstacle::WorkerAway { worker, root: root.name.into() });
+        }
+        // After a final step, the step that writes the value may not be the first that must run again.
+        if flow.has_run_final_step() {
+            return None;
+        }
+        let failed = later.iter().filter_map(|step| step.run.as_ref()).filter(|run| run.state == RunState::Failed && run.error.is_some());
+        failed.take(STEPS_READ_MAX).find_map(|run| {
+            let step = job(run.job_id)?;
+            let parameter = step.declared().refusal_in(run.error.as_ref()?, &run.parameters)?.name;
+            Some(Obstacle::ValueRefused { step: step.name.into(), parameter })
+        })
+    }
+
+    pub fn advice(&self, run: impl Display) -> String {
+        match self {
+            Obstacle::WorkerAway { worker, root } => format!(
+                "A resume would wait for the worker {worker} (`same_worker`), which takes no runs now. To start over on another one: \
+                 `chrono-flow run resume {run} {}`.",
+                flag("--from", root)
+            ),
+            Obstacle::ValueRefused { step, parameter } => format!(
+                "In a resume, `{step}` would refuse its parameter `{parameter}` again. Change the rule, or name the step that writes the \
+                 value: `chrono-flow run resume {run} --from STEP`."
+            ),
+        }
+    }
+}

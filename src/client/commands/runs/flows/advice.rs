@@ -1,0 +1,46 @@
+//! Names the repair that fits a flow.
+
+use crate::api::Api;
+use crate::commands::runs::member::{Flow, Member};
+use crate::commands::runs::waiting::read;
+use crate::screen::note;
+use chrono_flow_api::resume::Obstacle;
+use chrono_flow_api::views::rights::WhoAmI;
+use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
+use chrono_flow_model::{Permit, Reason, WorkerId, WorkerState};
+
+pub fn advise(api: &Api, flow: &Flow, id: &str) {
+    if !flow.is_resumable {
+        return;
+    }
+    if !may_repair(api) {
+        note("ask somebody with the role `operator` for a repair");
+    }
+    let is_deleted = |member: &Member| member.run.reason.as_ref().is_some_and(|reason| *reason == Reason::Deleted);
+    if flow.steps.iter().filter_map(|step| step.run.as_ref()).any(is_deleted) {
+        note(format_args!("a resume can't run a deleted step. To run the whole flow with today's steps: chrono-flow run repeat {id}"));
+    } else if let Some(obstacle) = obstacle(api, id) {
+        note(obstacle.advice(id));
+    } else if let Some(step) = flow.steps.iter().find(|step| step.is_final() && step.has_started()) {
+        note(format_args!(
+            "{} may have undone earlier steps. Name the first to repeat: chrono-flow run resume {id} --from STEP",
+            step.name()
+        ));
+    } else {
+        note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
+    }
+}
+
+/// False only if the caller surely may repair nothing.
+pub fn may_repair(api: &Api) -> bool {
+    let allows = |grant: &GrantSummary| grant.role.known().is_none_or(|role| role.permits().has(Permit::Operate));
+    read::<WhoAmI<GrantSummary>>(api, "/whoami").is_none_or(|who| who.grants.iter().any(allows))
+}
+
+fn obstacle(api: &Api, id: &str) -> Option<Obstacle> {
+    let is_ready = |worker: &WorkerId| {
+        let all: Option<Vec<WorkerSummary>> = read(api, "/workers");
+        all.is_none_or(|all| all.iter().any(|it| it.id == *worker && it.state == WorkerState::Ready))
+    };
+    Obstacle::find(&read(api, &format!("/runs/{id}/flow"))?, |job| read(api, &format!("/jobs/{job}")), is_ready)
+}
