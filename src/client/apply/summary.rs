@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cli::{Apply, Format};
 use crate::failure::{Failure, Outcome};
-use crate::screen::{Screen, note};
+use crate::screen::{Screen, listed, note};
 use chrono_flow_api::documents::plan::{Action, Step};
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::tree::Place;
@@ -15,6 +15,8 @@ use super::report::Screenful;
 const CHANGES: u8 = 2;
 /// The exit code if the server became unreachable.
 const NOT_ALL: u8 = 3;
+/// The most objects that are named without their errors.
+const NAMES_MAX: usize = 200;
 
 /// The result, for people and for programs.
 #[derive(Clone, Default)]
@@ -23,6 +25,8 @@ pub struct Summary {
     pub steps: Vec<Value>,
     /// Only those that `errors` has admitted.
     pub failures: Vec<Value>,
+    /// The other steps that have failed, each with its kind and name in words.
+    pub more_failures: Vec<(String, Value)>,
     pub errors: Screenful,
     pub created: usize,
     pub changed: usize,
@@ -63,7 +67,11 @@ impl Summary {
                 self.failed += 1;
                 self.has_lost_server |= matches!(failure, Failure::Unreachable(_));
                 let is_shown = self.errors.admits();
-                self.failures.extend(is_shown.then_some(row));
+                if is_shown {
+                    self.failures.push(row);
+                } else {
+                    self.more_failures.push((format!("{} `{}`", step.kind.noun, step.name), row));
+                }
                 is_shown
             }
         }
@@ -90,6 +98,11 @@ impl Summary {
     /// Prints the summary, and returns the exit code.
     pub fn finish(self, screen: &Screen, command: &Apply, has_changes: bool) -> Outcome {
         self.errors.finish();
+        if !self.more_failures.is_empty() {
+            let names = listed(self.more_failures.iter().take(NAMES_MAX).map(|(name, _)| name));
+            let rest = if self.more_failures.len() > NAMES_MAX { " and more. -o json lists all" } else { "" };
+            note(format_args!("note: these have failed too: {names}{rest}"));
+        }
         if self.stops_at_failure && self.failed > 0 && !self.steps.is_empty() {
             note("warning: some changes were made before the server refused one. Mend the error, and apply the files again");
         }
@@ -108,6 +121,9 @@ impl Summary {
                 "dry_run": self.is_dry_run, "steps": self.steps, "failures": self.failures, "unchanged": self.unchanged, "untried": self.untried,
                 "failed": self.failed,
             });
+            if !self.more_failures.is_empty() {
+                counts["more_failures"] = self.more_failures.iter().map(|(_, row)| row.clone()).collect();
+            }
             if !self.warnings.is_empty() {
                 counts["warnings"] = json!(self.warnings);
             }
