@@ -40,6 +40,7 @@ pub enum LockCommand {
         per: Option<String>,
     },
     /// Delete locks that no job names.
+    #[command(arg = super::values::ignored_yes())]
     Delete {
         #[arg(value_name = "LOCK", required = true)]
         locks: Vec<String>,

@@ -26,6 +26,7 @@ pub enum HookCommand {
         key_file: Option<PathBuf>,
     },
     /// Delete hooks. Their accepted deliveries still run.
+    #[command(arg = super::values::ignored_yes())]
     Delete {
         #[arg(value_name = "HOOK", required = true)]
         names: Vec<String>,

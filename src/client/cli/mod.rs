@@ -439,7 +439,7 @@ pub enum WorkerCommand {
     /// Give a worker no new runs, and wait until its running commands end. Other workers take the runs that it has not started. Ctrl-C only
     /// stops the waiting.
     Drain {
-        /// The --node-id of the worker.
+        /// The --node-id of the worker. `web-*` is for all workers whose names start with `web-`.
         #[arg(value_name = "WORKER")]
         name: String,
         /// Don't wait for running commands.
@@ -491,6 +491,7 @@ pub enum WorkerCommand {
     /// List invitations, and the workers that have joined by them.
     Invitations,
     /// Remove an invited worker from the cluster, and revoke its invitation. Its open runs count as lost. You can invite it again.
+    #[command(arg = values::ignored_yes())]
     Revoke {
         /// The --node-id of the worker. `web-*` revokes only the invitations for these names.
         #[arg(value_name = "WORKER")]
@@ -527,6 +528,7 @@ pub enum TargetCommand {
         file: Option<PathBuf>,
     },
     /// Delete notification targets. Messages that still wait for them are dropped.
+    #[command(arg = values::ignored_yes())]
     Delete {
         #[arg(value_name = "TARGET", required = true)]
         targets: Vec<String>,

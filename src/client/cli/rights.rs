@@ -30,6 +30,7 @@ pub enum TokenCommand {
         expires: Option<String>,
     },
     /// Revoke tokens. Their open connections end.
+    #[command(arg = super::values::ignored_yes())]
     Revoke {
         /// The name or id of the token, from `token list`.
         #[arg(value_name = "TOKEN", required_unless_present = "person")]
@@ -78,6 +79,7 @@ pub enum AccessCommand {
         file: Option<PathBuf>,
     },
     /// Delete access rules. People who are signed in stay signed in. `token revoke --person` signs them out.
+    #[command(arg = super::values::ignored_yes())]
     Delete {
         #[arg(value_name = "RULE", required = true)]
         rules: Vec<String>,

@@ -21,6 +21,7 @@ pub enum SecretCommand {
         exact: bool,
     },
     /// Delete stored secrets.
+    #[command(arg = super::values::ignored_yes())]
     Delete {
         #[arg(value_name = "SECRET", required = true)]
         paths: Vec<String>,

@@ -36,6 +36,7 @@ pub enum TimerCommand {
         key: String,
     },
     /// Delete timers. With exit code 0, none of them will run.
+    #[command(arg = super::values::ignored_yes())]
     Delete {
         /// The name or id of a job.
         #[arg(value_name = "JOB")]

@@ -1,4 +1,6 @@
-//! The parsers of flags with durations, booleans and pairs. `model::input` has the rules.
+//! The parsers of flags with durations, booleans and pairs. `model::input` has the rules. Also a flag that many commands share.
+
+use clap::{Arg, ArgAction};
 
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::input::{pairs, words};
@@ -30,4 +32,9 @@ fn number<T: TryFrom<i64>>(text: &str, unit: Unit) -> Result<T, String> {
 pub fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = pairs::pair(text).map_err(|found| format!("found {found}. Write the label as name=value, such as zone=eu"))?;
     Ok((name.to_owned(), value.trim().to_owned()))
+}
+
+/// For deletions that never ask. Users of `job delete` type it by habit.
+pub fn ignored_yes() -> Arg {
+    Arg::new("yes").short('y').long("yes").action(ArgAction::SetTrue).hide(true)
 }

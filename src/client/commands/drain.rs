@@ -1,12 +1,13 @@
-//! The wait of `chrono-flow worker drain`.
+//! `chrono-flow worker drain`
 
 use std::thread::sleep;
 use std::time::Duration;
 
 use crate::api::{Api, Ask};
-use crate::failure::Failure;
-use crate::screen::{Waiting, listed};
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, Waiting, listed};
 use crate::{progress, times};
+use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
 use chrono_flow_model::WorkerState;
 use chrono_flow_model::text::alike::meant;
@@ -18,8 +19,41 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// The runs of this worker are sought among this many running runs.
 const SEARCHED_RUNS_MAX: u32 = 1_000;
 
+pub fn start(api: &Api, screen: &Screen, typed: &str, no_wait: bool) -> Outcome {
+    let names = matching(api, typed)?;
+    // All are drained before the first wait, so that none takes the runs of another.
+    for name in &names {
+        api.call(&Ask::send("POST", format!("/workers/{}/drain", encode(name)), None).repeatable())?;
+    }
+    if no_wait {
+        return say(screen, &names, "takes no new runs. Its running commands continue");
+    }
+    names.iter().try_for_each(|name| wait_until_idle(api, name))?;
+    say(screen, &names, "has no runs left, and takes no new ones")
+}
+
+pub fn undo(api: &Api, screen: &Screen, typed: &str) -> Outcome {
+    let names = matching(api, typed)?;
+    for name in &names {
+        api.delete(format!("/workers/{}/drain", encode(name)), "no_such_worker")?;
+    }
+    say(screen, &names, "takes new runs again")
+}
+
+/// The workers that a name or a pattern such as `web-*` means.
+fn matching(api: &Api, typed: &str) -> Result<Vec<String>, Failure> {
+    let Some(beginning) = typed.strip_suffix('*') else { return Ok(vec![typed.to_owned()]) };
+    let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+    let names = Vec::from_iter(workers.into_iter().map(|worker| worker.id.0).filter(|name| name.starts_with(beginning)));
+    if names.is_empty() { Err(Failure::Failed(format!("no worker has a name that starts with `{beginning}`"))) } else { Ok(names) }
+}
+
+fn say(screen: &Screen, names: &[String], state: &str) -> Outcome {
+    names.iter().filter(|_| !screen.is_json()).try_for_each(|name| screen.line(format_args!("worker {name} {state}"))).map(|()| 0)
+}
+
 /// Waits until a worker has no runs, and shows those that are left.
-pub fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
+fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
     let mut waiting = Waiting::default();
     loop {
         let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;

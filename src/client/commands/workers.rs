@@ -17,24 +17,13 @@ use chrono_flow_model::rights::invitation;
 use chrono_flow_model::version::with_commit;
 use chrono_flow_model::worker::{LabelChange, Stay};
 
-use super::drain::wait_until_idle;
+use super::drain;
 
 pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
     let (name, said) = match command {
         WorkerCommand::List => return list(api, screen),
-        WorkerCommand::Drain { name, undo: false, no_wait } => {
-            api.call(&Ask::send("POST", format!("/workers/{}/drain", encode(&name)), None).repeatable())?;
-            if no_wait {
-                (name, "takes no new runs. Its running commands continue")
-            } else {
-                wait_until_idle(api, &name)?;
-                (name, "has no runs left, and takes no new ones")
-            }
-        }
-        WorkerCommand::Drain { name, undo: true, .. } => {
-            api.delete(format!("/workers/{}/drain", encode(&name)), "no_such_worker")?;
-            (name, "takes new runs again")
-        }
+        WorkerCommand::Drain { name, undo: false, no_wait } => return drain::start(api, screen, &name, no_wait),
+        WorkerCommand::Drain { name, undo: true, .. } => return drain::undo(api, screen, &name),
         WorkerCommand::Invite { name, folders, labels, uses, expires, permanent, temporary } => {
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
             let wish = NewInvitation {

@@ -31,6 +31,7 @@ pub enum CalendarCommand {
     /// Add the holidays in an iCalendar file (.ics) or a list of dates. Shows the changes first, and asks.
     Import(Box<CalendarImport>),
     /// Delete calendars that no job names.
+    #[command(arg = crate::cli::values::ignored_yes())]
     Delete {
         #[arg(value_name = "CALENDAR", required = true)]
         calendars: Vec<String>,
