@@ -5,6 +5,7 @@ use crate::cli::AuditCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::Screen;
 use chrono_flow_model::AuditRecord;
+use chrono_flow_model::rights::folder_change::FolderState;
 
 const NEWEST: &str = "x-chrono-flow-audit-newest";
 
@@ -33,7 +34,10 @@ fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
             let (verb, noun) = record.action.split_once('_').unwrap_or((&record.action, ""));
             let noun =
                 if noun.is_empty() || record.object.starts_with(noun) { String::new() } else { format!("{} ", noun.replace('_', " ")) };
-            let done = format!("{verb} {noun}{}", record.object);
+            let done = match record.folder().filter(|_| record.folder_state() == FolderState::NotPaused) {
+                Some(folder) => format!("{verb} {noun}{folder} (no pause after this change)"),
+                None => format!("{verb} {noun}{}", record.object),
+            };
             vec![record.number.to_string(), when, record.actor.into(), record.address.into(), done, record.changed.join(", ")]
         }));
         Ok(())

@@ -176,7 +176,8 @@ fn object(record: &AuditRecord, clock: &Clock) -> Markup {
 fn pause(state: FolderState, clock: &Clock) -> String {
     match state {
         FolderState::Unknown => String::new(),
-        FolderState::NotPaused => ": not paused".to_owned(),
+        // The record does not tell whether a pause has ended, or only the notifications have changed.
+        FolderState::NotPaused => " (no pause after this change)".to_owned(),
         FolderState::Paused(Pause { until, reason }) => {
             let until = until.map(|until| format!(" until {}", clock.when(until))).unwrap_or_default();
             let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
