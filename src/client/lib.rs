@@ -5,7 +5,7 @@
 //! - `api` sends requests over `connection`, with `credentials`. It retries them if that is safe, and changes the server if necessary.
 //!   `many` sends them in parallel. The types of the bodies are in `api::views`.
 //! - `screen` prints results as tables or as unchanged JSON. `failure` has all errors, with messages and exit codes.
-//!   `progress` shows long work.
+//!   `progress` shows long work. `hints` points out mistyped filters.
 //! - `times`, `job_fields` and `editor` read the input of the user.
 //!
 //! Invariants:
@@ -25,6 +25,7 @@ mod connection;
 pub mod credentials;
 mod editor;
 pub mod failure;
+mod hints;
 pub mod import;
 mod job_fields;
 mod many;

@@ -22,6 +22,7 @@ mod finding;
 mod flow_files;
 mod flows;
 mod generated;
+mod hints;
 mod holidays;
 mod hooks;
 mod http_secrets;

@@ -11,6 +11,7 @@ use crate::api::{Api, ApiResponse, Ask, parse};
 use crate::cli::{Format, JobCommand, JobList};
 use crate::editor::Draft;
 use crate::failure::{Failure, Outcome};
+use crate::hints;
 use crate::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::{job_fields, times};
 use chrono_flow_api::documents::fields::{after_in_words, edge_in_words, need_in_words, some_of};
@@ -137,6 +138,7 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
     query.extend(filter.enabled.map(|enabled| ("enabled", enabled.to_string())));
     query.extend(filter.name.clone().map(|name| ("name", name)));
     query.extend(filter.folder.clone().map(|folder| ("folder", folder)));
+    hints::unknown_folder(api, screen, filter.folder.as_deref());
     // Programs rely on the order of the ids.
     let is_for_people = !screen.is_json() && screen.format != Format::Name;
     let is_from_ledger = match filter.sort.or(is_for_people.then(JobOrder::default)) {

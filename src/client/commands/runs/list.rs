@@ -9,8 +9,9 @@ use crate::api::{Api, ApiResponse};
 use crate::cli::{Format, RunList};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
-use crate::screen::{Screen, or_empty, pairs};
-use crate::{many, times};
+use crate::screen::{Screen, note, or_empty, pairs};
+use crate::{hints, many, times};
+use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::{Reason, RunId, RunState};
@@ -27,15 +28,33 @@ const TAIL_BYTES: u64 = 2_048;
 const PART_COLUMN: usize = 2;
 
 pub fn list(api: &Api, screen: &Screen, command: &RunList) -> Outcome {
-    let selection = Selection::new(api, screen, command)?;
+    let mut selection = Selection::new(api, screen, command)?;
     let path = job_id(api, command.job.as_ref())?.map_or("/runs".to_owned(), |job| format!("/jobs/{job}/runs"));
     let is_from_ledger = match print(api, screen, &path, &selection, command.count) {
-        Err(failure) if failure.is("unknown_parameter") => print(api, screen, &path, &selection.for_older_server(api)?, command.count),
+        Err(failure) if failure.is("unknown_parameter") => {
+            selection = selection.for_older_server(api)?;
+            print(api, screen, &path, &selection, command.count)
+        }
         outcome => outcome,
     }?;
+    if command.states == [RunState::Failed.name()] && !is_from_ledger {
+        screen.flush()?;
+        note_other_failures(api, screen, &path, &selection);
+    }
     match is_from_ledger {
         false => Ok(0),
         true => Err(Failure::Incomplete("the database is unreachable: this list has only recent runs".to_owned())),
+    }
+}
+
+/// The pages and the notifications count these as failures too.
+fn note_other_failures(api: &Api, screen: &Screen, path: &str, selection: &Selection) {
+    let filters = selection.query.iter().filter(|(name, _)| *name != "state");
+    let query: String = filters.map(|(name, value)| format!("&{name}={}", encode(value))).collect();
+    let limit = if selection.is_local() { "" } else { "&limit=1" };
+    let runs: Vec<RunSummary> = hints::read(api, screen, format!("{path}?state=timed_out,lost{query}{limit}")).unwrap_or_default();
+    if runs.iter().any(|run| selection.wants(run)) {
+        note("note: other runs have timed out or were lost. To list them too: --state failed,timed_out,lost");
     }
 }
 

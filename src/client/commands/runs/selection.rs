@@ -8,7 +8,7 @@ use crate::commands::calendars::backfills;
 use crate::commands::find_job::{Found, is_digits};
 use crate::failure::Failure;
 use crate::screen::Screen;
-use crate::times;
+use crate::{hints, times};
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
 use chrono_flow_model::JobId;
 use chrono_flow_model::text::shell::flag;
@@ -40,6 +40,8 @@ impl<'a> Selection<'a> {
             ("trigger", command.trigger.map(|trigger| trigger.name().to_owned())),
         ];
         let query = all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        hints::unknown_folder(api, screen, command.folder.as_deref());
+        hints::unknown_worker(api, screen, command.worker.as_deref());
         Ok(Selection { query, command, jobs: jobs(api, &command.labels, None)?, is_server_older: false })
     }
 

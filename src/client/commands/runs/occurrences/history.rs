@@ -6,7 +6,7 @@ use crate::commands::runs::describe::{due, work_took};
 use crate::commands::runs::selection::job_id;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note, or_empty, pairs};
-use crate::times;
+use crate::{hints, times};
 use chrono_flow_api::grid::{COLUMNS_MAX, Grid, WithSteps, folds};
 use chrono_flow_api::views::summaries::OccurrenceSummary;
 use chrono_flow_model::{JobFlow, JobId, Occurrence, OccurrenceResult};
@@ -27,6 +27,7 @@ pub fn list(api: &Api, screen: &Screen, command: &JobHistory) -> Outcome {
         ("until", time(&command.until)?),
     ];
     let query: Vec<_> = filters.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+    hints::unknown_folder(api, screen, command.folder.as_deref());
     let job = job_id(api, command.job.as_ref())?;
     let path = job.as_ref().map_or("/occurrences".to_owned(), |job| format!("/jobs/{job}/occurrences"));
     let root = job.and_then(|id| id.parse().ok().map(JobId)).filter(|_| screen.format == Format::Table && !command.list);
