@@ -126,7 +126,7 @@ pub enum HealthcheckCommand {
 
 #[derive(clap::Args, Debug)]
 pub struct Healthcheck {
-    /// Also check that the server is ready: a controller has a leader and workers, or a worker is connected and takes runs.
+    /// Also check that the server is ready: a controller has a leader, or a worker is connected and takes runs.
     #[arg(long)]
     pub ready: bool,
 

@@ -256,8 +256,9 @@ impl Leases {
             let ended_at = if ended_at > now.wall { now.wall - (now.boot_ms - lease.over_boot_ms?) } else { ended_at };
             let silent_since = ended_at - lease_ms();
             let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;
-            (is_given_up && self.kept_ms(ledger, run, now.boot_ms).is_none())
-                .then(|| format!("its worker has been silent for {} s", spec.lost_after_s))
+            (is_given_up && self.kept_ms(ledger, run, now.boot_ms).is_none()).then(|| {
+                format!("its worker has been silent for {} s or more. The command may have finished, or still run", spec.lost_after_s)
+            })
         };
         let mut outcome = Outcome::unstarted(RunState::Lost, Some(Reason::WorkerLost), now.wall);
         outcome.error = Some(error?);

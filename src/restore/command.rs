@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::cli::client::Restore;
 use crate::config::{DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, Secrets};
 use crate::restore::{Destination, Options, Verified};
+use chrono_flow_api::backup::Unfinished;
 use chrono_flow_client::backup::summary;
 use chrono_flow_client::failure::{Failure, Outcome};
 use chrono_flow_client::progress::Progress;
@@ -17,8 +18,9 @@ use chrono_flow_client::screen::{Screen, listed, warn};
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_platform::os::privacy;
 
-const ABOUT_TIMERS: &str = "timers that were deleted or replaced after the backup may be back, and later ones are missing. Timers and \
-    deliveries that are due before jobs run again don't start, and are listed as unknown. To run them: chrono-flow timer repeat JOB";
+const ABOUT_TIMERS: &str = "timers that were deleted or replaced after the backup may be back, and later ones are missing. Its timers and \
+    deliveries that are due before jobs run again don't start, and are listed as unknown. If the original has not run them: \
+    chrono-flow timer repeat JOB --unknown";
 
 pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     privacy::begin();
@@ -30,6 +32,7 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     if backup.contents.timers > 0 {
         warn(&[ABOUT_TIMERS.to_owned()]);
     }
+    warn(&Vec::from_iter(backup.head.unfinished.iter().map(about_unfinished)));
     if screen.is_json() {
         return screen.json(&as_json(command, &backup)).map(|()| 0);
     }
@@ -54,6 +57,19 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
         (false, false) => screen.line("It starts on hold, and runs nothing. When the original is stopped: chrono-flow cluster resume")?,
     }
     Ok(0)
+}
+
+fn about_unfinished(work: &Unfinished) -> String {
+    match work {
+        Unfinished::Backfill { job, from, until } => format!(
+            "a backfill of `{job}` was open at the backup, and does not go on. Unless the original has finished it, start it again with \
+             --from {from} --until {until}"
+        ),
+        Unfinished::Messages { target, count } => format!(
+            "the target `{target}` had messages waiting at the backup ({count}). Failed and missed jobs are reported again, but \
+             recoveries are not: close those incidents by hand"
+        ),
+    }
 }
 
 fn destination(command: &Restore) -> Result<Option<Destination>, Failure> {
@@ -120,6 +136,7 @@ fn as_json(command: &Restore, backup: &Verified) -> String {
     result["invitations"] = json!(all.invitations);
     result["workers"] = json!(all.workers);
     result["hooks"] = json!(all.hooks);
+    result["unfinished"] = json!(backup.head.unfinished);
     result["has_credentials"] = json!(!command.without_credentials);
     result["is_written"] = json!(!command.dry_run);
     result["is_on_hold"] = json!(!command.resume);

@@ -37,6 +37,28 @@ fn stalled(admin: &Admin) -> (Child, Vec<u8>) {
 }
 
 #[test]
+fn a_restore_names_the_backfills_and_messages_that_it_drops() {
+    let place = Place::new();
+    let server = place.start_with(&["--private-targets"], &[]);
+    let admin = Admin::new(&place, server.address());
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    admin.ok(&format!("target set ops kind=webhook url=http://{}/", silent.local_addr().unwrap()));
+    admin.ok("job create fails --command false --notify-to ops");
+    server.api().create(json!({"name": "report", "schedule": "@daily", "command": "sleep 600"}));
+    let warnings = || {
+        admin.ok("backup file");
+        String::from_utf8(admin.command("", "restore file --dry-run").stderr(Stdio::piped()).output().unwrap().stderr).unwrap()
+    };
+    assert_eq!(warnings(), "");
+
+    admin.ok("job backfill report --from 7d --yes");
+    admin.ok("job run fails");
+    eventually("a message waits", || (server.api().get("/targets/ops").json()["waiting"] == 1).then_some(()));
+    let said = warnings();
+    assert!(said.contains("a backfill of `report` was open") && said.contains("`ops` had messages waiting at the backup (1)"), "{said}");
+}
+
+#[test]
 fn a_restored_server_runs_nothing_until_it_is_resumed_and_catches_nothing_up() {
     let (place, mut original, admin) = started();
     let witness = Witness::new(&place);

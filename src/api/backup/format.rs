@@ -25,6 +25,16 @@ pub struct Head {
     pub has_output: bool,
     /// The content of a file with the cluster secret.
     pub secret: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished: Vec<Unfinished>,
+}
+
+/// Work that only the ledger had. A restored server does not go on with it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Unfinished {
+    Backfill { job: String, from: UnixMs, until: UnixMs },
+    Messages { target: String, count: u32 },
 }
 
 #[derive(Serialize, Deserialize)]

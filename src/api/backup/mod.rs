@@ -17,7 +17,7 @@ mod new_file;
 mod tests;
 
 pub use contents::Contents;
-pub use format::{Head, Reader, Writer};
+pub use format::{Head, Reader, Unfinished, Writer};
 pub use frames::{BackupError, MAGIC};
 pub use new_file::NewFile;
 

@@ -12,7 +12,14 @@ use super::format::{Head, Part, Reader, Writer};
 use super::frames::{BackupError, Chain, MAGIC};
 
 fn head() -> Head {
-    Head { version: "0.1.0".into(), git_commit: None, created_at: UnixMs(1_000), has_output: true, secret: vec![0, 255] }
+    Head {
+        version: "0.1.0".into(),
+        git_commit: None,
+        created_at: UnixMs(1_000),
+        has_output: true,
+        secret: vec![0, 255],
+        unfinished: Vec::new(),
+    }
 }
 
 /// One piece for each frame.

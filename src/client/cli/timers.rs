@@ -56,6 +56,9 @@ pub enum TimerCommand {
         /// Only those that were due before this time, in the same formats.
         #[arg(long, value_name = "TIME")]
         until: Option<String>,
+        /// Also those whose result is unknown, as after a restore. They may then run twice.
+        #[arg(long)]
+        unknown: bool,
     },
     /// Give up the timers and deliveries of a job that are not done. That ends their alarm.
     Dismiss {

@@ -9,6 +9,7 @@ use chrono_flow_engine::notify_queue::GIVE_UP_MS;
 use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand, PastTimer};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::response::FINAL_NOTE;
+use chrono_flow_model::settings::UNTOLD_SINCE;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, Concern, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, TimerName, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, is_unsuccessful};
@@ -127,12 +128,13 @@ impl Reader<'_> {
         })
     }
 
-    /// Whether the message about an occurrence can have been waiting in the lost ledger. After a backup, the original has sent it.
+    /// Whether the message about an occurrence can have been waiting in the lost ledger, or at the backup.
     fn may_have_waited(&self, family: &Family, it: &Occurrence) -> bool {
         let founded_at = self.ledger.founded_at();
         // Parts that have outlived their fan-out give it no end.
         let ended_at = it.finished_at.or_else(|| family.runs.iter().filter_map(|run| run.finished_at).max());
-        self.ledger.restored().is_none() && ended_at.is_some_and(|at| (founded_at - GIVE_UP_MS..founded_at).contains(&at))
+        let since = if self.ledger.restored().is_some() { self.ledger.value(UNTOLD_SINCE, "") } else { Some(founded_at - GIVE_UP_MS) };
+        since.zip(ended_at).is_some_and(|(since, at)| (since..founded_at).contains(&at))
     }
 
     /// The occurrences of these roots and their steps that may be untold. A root comes first, because it tells the targets that it

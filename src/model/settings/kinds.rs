@@ -144,6 +144,8 @@ kinds! {
     MOVE: Move = "moved run", level: CALENDARS, backup: Backup::Whole, Server {}
     /// The runs that are open during a backup. It exists only for a short time.
     OPEN_RUNS: Vec<RunAtBackup> = "runs at backup", level: 2, backup: Backup::NotImported, Server {}
+    /// The end of the oldest run whose message was still waiting at the last backup. The key is empty.
+    UNTOLD_SINCE: UnixMs = "untold at backup", level: 2, backup: Backup::Whole, Server {}
     /// By target.
     HEALTH: Health = "target health", level: 2, backup: Backup::Never, Server {}
     /// By worker: the engine's record of a refusal.

@@ -38,7 +38,7 @@ impl User<'_> {
                 self.job = Some(job);
                 if choice < 98 {
                     self.send("POST /jobs/{id}/repeat-timers", async move |engine| {
-                        engine.repeat_timers(job, RepeatTimers::default(), me).await
+                        engine.repeat_timers(job, RepeatTimers { unknown: true, ..RepeatTimers::default() }, me).await
                     });
                 } else {
                     self.means(Ask::Dismiss, EVER);

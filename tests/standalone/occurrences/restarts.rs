@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
-use super::site::{NEVER, Site, assert_has};
+use super::site::{NEVER, Site, assert_has, subject};
 use crate::server::eventually;
+use chrono_flow_test_support::inbox::Manner;
 
 #[test]
 fn a_restart_changes_no_metric_and_repeats_no_message() {
@@ -108,4 +109,25 @@ fn reminders_go_on_after_a_restore() {
     site.restore();
     site.patch("bill", json!({"notify": {"remind_after_s": 1}}));
     assert_has(&site.messages("ops", 1)[0]["data"]["text"], "This is a reminder");
+}
+
+#[test]
+fn a_failure_whose_message_waits_at_the_backup_is_told_by_the_restored_server() {
+    let mut site = Site::new("{name: told, notify: {to: [ops]}}");
+    let away = site.target("away", "webhook");
+    away.set(Manner::Answers(503));
+    site.add("{name: untold, notify: {to: [away]}}");
+    for job in ["told", "untold"] {
+        site.set(job, "fail");
+    }
+    site.run_to("told", "failed");
+    site.hears("ops", &["told failure"]);
+    site.run_to("untold", "failed");
+    eventually("the message is refused", || away.letters().pop());
+    site.restore_now();
+    away.set(Manner::Answers(200));
+    assert_eq!(subject(&eventually("the message comes", || away.taken().pop()).json()), "untold failure");
+    site.clear("told", "fail");
+    site.run_to("told", "done");
+    site.hears("ops", &["told recovery"]);
 }

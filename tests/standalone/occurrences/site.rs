@@ -96,8 +96,13 @@ impl Site {
         self.admin = Caller::admin(&self.server);
     }
 
-    /// Replaces the server by one from a backup of this moment.
+    /// Replaces the server by one from a backup that has no waiting messages.
     pub fn restore(&mut self) {
+        eventually("all messages are sent", || self.list("/targets").iter().all(|target| target["waiting"] == 0).then_some(()));
+        self.restore_now();
+    }
+
+    pub fn restore_now(&mut self) {
         self.client().ok("backup file");
         self.server.kill();
         self.server.wait_exit();

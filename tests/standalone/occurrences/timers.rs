@@ -196,7 +196,10 @@ fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     }
     ends(&site, "mail", "new", "done");
     assert_eq!([site.notes("mail"), waiting(&site, "mail")], [["new"], ["far"]]);
-    site.client().ok("timer repeat mail");
+    site.client().fails("timer repeat mail", "2 more can't be repeated");
+    ends(&site, "mail", "failed", "done");
+    assert_eq!(sorted(site.notes("mail")), ["failed", "new"], "the others may have run");
+    site.client().ok("timer repeat mail --unknown");
     site.hears("ops", &["mail recovery"]);
     assert_eq!(sorted(site.notes("mail")), ["early", "failed", "held", "new"]);
 }
@@ -220,7 +223,7 @@ fn a_new_ledger_has_the_timers_and_runs_none_twice() {
 
     site.clear("bill", "hold-root");
     site.clear("mail", "hold-step");
-    site.client().ok("timer repeat bill");
+    site.client().ok("timer repeat bill --unknown");
     site.hears("ops", &["bill recovery"]);
     assert_eq!(sorted(site.notes("mail")), ["ended", "root", "step"]);
     site.has_metric("mail", "failures", 0);
@@ -285,7 +288,7 @@ fn the_repeat_of_an_unknown_timer_has_the_key_that_the_original_would_have_sent(
     let timer = set_plain(&site, "charge", "order");
     site.restore();
     site.hears("ops", &["charge missed"]);
-    site.client().ok("timer repeat charge");
+    site.client().ok("timer repeat charge --unknown");
     ends(&site, "charge", "order", "done");
     assert_eq!(Vec::from_iter(inbox.letters().iter().map(|letter| letter.header("idempotency-key"))), [text(&timer["run_id"])]);
 }

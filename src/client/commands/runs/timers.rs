@@ -20,7 +20,7 @@ pub fn run(api: &Api, screen: &Screen, command: TimerCommand) -> Outcome {
         TimerCommand::List { job: Some(job), count } => list(api, screen, &Found::look_up(api, &job)?, count),
         TimerCommand::List { job: None, .. } => list_queues(api, screen),
         TimerCommand::Show { job, key } => show(api, screen, &Found::look_up(api, &job)?, &key),
-        TimerCommand::Repeat { job, since, until } => repeat(api, screen, &Found::look_up(api, &job)?, since, until),
+        TimerCommand::Repeat { job, since, until, unknown } => repeat(api, screen, &Found::look_up(api, &job)?, since, until, unknown),
         TimerCommand::Dismiss { job } => dismiss(api, screen, &Found::look_up(api, &job)?),
         TimerCommand::Delete { job, keys } => {
             let found = Found::look_up(api, &job)?;
@@ -54,7 +54,8 @@ fn set(api: &Api, screen: &Screen, found: &Found, key: &str, at: &str, parameter
     }
     answer.show(screen, |timer: TimerView| match timer.state.known() {
         _ if screen.format == Format::Name => screen.line(key),
-        Some(TimerState::Ended) => screen.line(format_args!("timer `{key}` has already run for {}", screen.when(at))),
+        Some(TimerState::Ended) => screen
+            .line(format_args!("timer `{key}` for {} has ended, and does not run again. `job history` has its result", screen.when(at))),
         _ => screen.line(format_args!("timer `{key}` set; {} is due {}", found.shown(), screen.when(at))),
     })
 }

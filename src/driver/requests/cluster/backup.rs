@@ -9,9 +9,9 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{BackupStart, ClockApi, EngineError, Requester};
 use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX};
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
-use chrono_flow_ledger::{Lane, Ledger};
+use chrono_flow_ledger::{About, Lane, Ledger};
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::settings::OPEN_RUNS;
+use chrono_flow_model::settings::{OPEN_RUNS, UNTOLD_SINCE};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{Step, TimerBatch, TimersWritten};
 
@@ -37,6 +37,7 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
     // Each fire up to the watermark has a row or an open run. On hold, the later ones have neither.
     let earliest = if ledger.unknown_until().is_some() { UnixMs::MIN } else { now };
     let at = ledger.watermark().clamp(earliest, inner.settings.staged_up_to(now));
+    note_untold(inner, &ledger).await?;
     list_open_runs(engine, ledger, at).await?;
     let asked = inner.shared.ledger();
     let recorded = async {
@@ -47,6 +48,21 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
     };
     let behind = |_| EngineError::Unavailable(format!("the database has not caught up within {} s", RECORDER_WAIT.as_secs()));
     tokio::time::timeout(RECORDER_WAIT, recorded).await.map_err(behind)?
+}
+
+/// A backup has no messages. With this note, a restored ledger reports those failures again that the original may never tell.
+async fn note_untold(inner: &EngineState, ledger: &Ledger) -> Result<(), EngineError> {
+    let runs = ledger.messages().filter_map(|(_, message)| match &message.about {
+        About::Jobs { runs, .. } => Some(runs),
+        _ => None,
+    });
+    let noted = ledger.value(UNTOLD_SINCE, "");
+    let inherited = noted.filter(|_| ledger.health().is_heir());
+    let since = runs.flatten().filter_map(|(run, _)| run.finished_at).chain(inherited).min();
+    if since != noted {
+        inner.keep(vec![inner.put(UNTOLD_SINCE, "", since.as_ref(), &Requester::default())?]).await?;
+    }
+    Ok(())
 }
 
 async fn list_open_runs(engine: &EngineHandle, ledger: Ledger, at: UnixMs) -> Result<(), EngineError> {

@@ -22,6 +22,7 @@ const OPEN_MAX: usize = 200;
 /// A request passes over this many reads whose timers are all done by now.
 const READS_MAX: usize = 25;
 const REPAIRS_PER_ENTRY_MAX: usize = 20;
+const MAY_HAVE_RUN: &str = "it may have run. Check its work. Then repeat this run, or all with `timer repeat JOB --unknown`";
 
 /// The part of the history that is left. Its end stays, so that new failures can't keep a client busy.
 struct Cursor {
@@ -72,6 +73,7 @@ pub(super) async fn repeat(
     let now = engine.request_time().await?;
     let ledger = current_ledger(inner, job).await?;
     let counted = ledger.undone_timers(job).map(|it| it.times);
+    let takes_unknown = asked.unknown;
     let mut cursor = Cursor::of(asked, counted.map(|it| it.first), counted.map_or(now, |it| it.last.max(now)))?;
     let room = OPEN_MAX.saturating_sub(ledger.open_flows().filter(|(_, flow)| flow.job() == job && flow.resumes > 0).count());
     let mut reader = Reader { wants_parts: true, ledger, ..Reader::strict(inner) };
@@ -86,7 +88,11 @@ pub(super) async fn repeat(
         let mut planned = Vec::new();
         for family in families {
             let Some(own) = family.of(job) else { continue };
-            planned.push((own, plan(&reader, family, own, now).await));
+            if own.result == OccurrenceResult::Unknown && !takes_unknown {
+                planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
+            } else {
+                planned.push((own, plan(&reader, family, own, now).await));
+            }
         }
         let repairs = planned.iter().filter_map(|(_, repair)| repair.clone().ok());
         let commands = Vec::from_iter(repairs.map(|repair| Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))));

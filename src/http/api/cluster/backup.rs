@@ -15,8 +15,9 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::backup::{Head, Writer};
+use chrono_flow_api::backup::{Head, Unfinished, Writer};
 use chrono_flow_api::views::cluster::Resumed;
+use chrono_flow_model::BackfillState;
 use chrono_flow_platform::commit;
 use chrono_flow_store::transfer::Dump;
 
@@ -32,7 +33,14 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     let place = place.map_err(|_| Problem::crowded("busy", "the server is already sending as many backups as it may"))?;
     let start = context.engine.begin_backup(context.caller.requester(None)).await?;
     let git_commit = commit::own().map(|commit| commit.to_string());
-    let head = Head { version: env!("CARGO_PKG_VERSION").into(), git_commit, created_at: start.at, has_output, secret: start.secret };
+    let head = Head {
+        version: env!("CARGO_PKG_VERSION").into(),
+        git_commit,
+        created_at: start.at,
+        has_output,
+        secret: start.secret,
+        unfinished: unfinished(&context),
+    };
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let sent = tokio::select! {
@@ -55,6 +63,13 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     // Otherwise nginx would write the secret to its disk.
     reply::set(&mut response, HeaderName::from_static("x-accel-buffering"), "no");
     Ok(response)
+}
+
+fn unfinished(context: &Context) -> Vec<Unfinished> {
+    let open = context.engine.backfills(None).into_iter().filter(|it| matches!(it.state, BackfillState::Running | BackfillState::Paused));
+    let backfills = open.map(|it| Unfinished::Backfill { job: it.job_name, from: it.from, until: it.until });
+    let behind = context.engine.notifications().targets.into_iter().filter(|(_, _, state)| state.waiting > 0);
+    backfills.chain(behind.map(|(target, _, state)| Unfinished::Messages { target, count: state.waiting })).collect()
 }
 
 async fn send(context: &Context, head: &Head, sender: &mpsc::Sender<io::Result<Bytes>>) -> Result<(), String> {

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::widgets::{mark, name_at, prose, word};
 use chrono_flow_model::runs::ending::{note, span};
-use chrono_flow_model::{Flow, Step, UnixMs};
+use chrono_flow_model::{Flow, RunState, Step, UnixMs};
 
 use super::picture::{HIDDEN, Node, role};
 
@@ -49,15 +49,17 @@ pub fn time_line(flow: &Flow, nodes: &[Node], own: usize, now: UnixMs) -> Markup
                     @for (at, (step, node)) in flow.steps.iter().zip(nodes).enumerate() {
                         @let is_slowest = flow.slowest_path.contains(&(at as u32));
                         @let has_started = step.run.as_ref().is_some_and(|run| run.started_at.is_some());
+                        // Nobody knows when a lost run has started.
+                        @let bar = bars[at].filter(|_| has_started || step.state != Some(RunState::Lost));
                         tr.slowest[is_slowest] aria-current=[(at == own).then_some("true")] {
                             td.job { @if let (Some(link), Some(name)) = (&node.link, node.name) { (name_at(link, name)) } @else { (HIDDEN) } @if let Some(role) = role(node.after) { " " span.muted { (role) } } }
                             td { (mark(node.mark, step.state.filter(|_| node.words != NOT_NEEDED && node.words != IDLE).map_or(&*node.words, |state| word(state)))) }
-                            td.num.wide { @if let Some([turn, start, _]) = bars[at].filter(|bar| has_started || bar[1] > bar[0]) { (span(start - turn)) } }
-                            td.num { @if let Some([_, start, end]) = bars[at].filter(|_| has_started) { (span(end - start)) } }
+                            td.num.wide { @if let Some([turn, start, _]) = bar.filter(|bar| has_started || bar[1] > bar[0]) { (span(start - turn)) } }
+                            td.num { @if let Some([_, start, end]) = bar.filter(|_| has_started) { (span(end - start)) } }
                             td {
                                 @if is_slowest { span.hidden { "On the slowest path" } }
                                 @if let Some(run) = step.run.as_ref().filter(|_| !has_started) { p.muted { (prose(&note(run))) } }
-                                @if let Some([turn, start, end]) = bars[at].filter(|bar| has_started || x(bar[1]) > x(bar[0])) {
+                                @if let Some([turn, start, end]) = bar.filter(|bar| has_started || x(bar[1]) > x(bar[0])) {
                                     svg class=(node.mark) viewBox="0 0 1000 2" preserveAspectRatio="none" aria-hidden="true" {
                                         @if x(start) > x(turn) { path.waits d={ "M" (x(turn)) " 1H" (x(start)) } {} }
                                         @if has_started { path d={ "M" (x(start)) " 1H" (x(end).max(x(start) + 4)) } {} }

@@ -15,9 +15,9 @@ use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 /// The pause while the server has too many open repeats.
 const AGAIN: Duration = Duration::from_millis(250);
 
-pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, until: Option<String>) -> Outcome {
+pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, until: Option<String>, unknown: bool) -> Outcome {
     let time = |typed: Option<String>| typed.map(|typed| times::instant(&typed, screen.now)).transpose();
-    let all = repeat_all(api, found, RepeatTimers { since: time(since)?, until: time(until)?, cursor: None })?;
+    let all = repeat_all(api, found, RepeatTimers { since: time(since)?, until: time(until)?, unknown, cursor: None })?;
     let refused = all.refused.len();
     if screen.is_json() {
         screen.json(&json!(all).to_string())?;
