@@ -121,8 +121,16 @@ impl History {
             self.lost.insert(row.id);
         }
         // The true outcome of a lost run may be reported twice before it is recorded (PROTOCOL F3). Output may follow later.
-        let is_allowed = older.as_ref().is_none_or(|(_, older)| older.state == RunState::Lost || plain(older) == plain(row));
+        let may_change = |older: &Run| older.state == RunState::Lost || self.has_late_part(older) && row.state == RunState::Succeeded;
+        let is_allowed = older.as_ref().is_none_or(|(_, older)| may_change(older) || plain(older) == plain(row));
         check!(EndIsFinal, is_allowed, "a run that has ended leaves another row: {older:?}, then {row:?}");
+    }
+
+    /// Whether this is a failed fan-out with a lost part that has succeeded since.
+    fn has_late_part(&self, whole: &Run) -> bool {
+        let mut late = self.lost.iter().filter_map(|run| self.rows.get(run)).filter(|(_, run)| run.state == RunState::Succeeded);
+        let is_failed_fan_out = whole.state == RunState::Failed && whole.worker_id.is_none();
+        is_failed_fan_out && late.any(|(_, part)| part.job_id == whole.job_id && part.scheduled_at == whole.scheduled_at)
     }
 
     /// The fires of all jobs with their revisions, calculated from the revisions alone. `calendars` checks its own jobs.

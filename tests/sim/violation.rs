@@ -56,7 +56,7 @@ pub enum Check {
     SessionKept,
     /// A run is given up only if its session was lost (D2).
     LostOnlyWithSession,
-    /// A run that has ended gets no other row, unless it was lost (F3).
+    /// A run that has ended gets no other row, unless it or one of its parts was lost (F3).
     EndIsFinal,
     /// A watermark that is far ahead is set back before a change that could fire is accepted (H4).
     WatermarkSetBack,
