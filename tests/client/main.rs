@@ -18,6 +18,7 @@ mod containers;
 mod cron;
 mod docs;
 mod documents;
+mod edits;
 mod finding;
 mod flow_files;
 mod flows;

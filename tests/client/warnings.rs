@@ -194,8 +194,10 @@ fn a_new_daily_time_that_drops_or_doubles_the_run_of_today_is_warned_of() {
     api.create(job("late", "18"));
     let (with_old_jobs, _) = serve(move |request, _| {
         let mut answer = api.get(request.split_once(' ').unwrap().1).json();
-        if let Some(at) = answer.get_mut("updated_at") {
-            *at = json!("2020-01-01T00:00:00Z");
+        for field in ["created_at", "updated_at"] {
+            if let Some(at) = answer.get_mut(field) {
+                *at = json!("2020-01-01T00:00:00Z");
+            }
         }
         (200, answer)
     });

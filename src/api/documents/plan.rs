@@ -274,6 +274,12 @@ fn merge_patch(old: &Value, new: &Value) -> Value {
 }
 
 impl Step {
+    pub fn changes_parameters(&self) -> bool {
+        self.kind.is_job()
+            && self.action == Action::Change
+            && self.changes.iter().any(|it| it.path.starts_with(field!(JobSpec, parameters)))
+    }
+
     /// The rank of a change that only prepares a deletion.
     pub const BEFORE_DELETIONS: (usize, usize) = (usize::MAX, 0);
 

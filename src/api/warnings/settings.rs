@@ -14,6 +14,13 @@ pub fn grant_on_job(folder: &str) -> Warning {
     Code::GrantOnJob.warn(text, remedy).at("grants")
 }
 
+/// For a job that is renamed or deleted.
+pub fn target_broken(target: Option<&str>, job: &str) -> Warning {
+    let target = target.map_or("A target".to_owned(), |name| format!("The target `{name}`"));
+    let text = format!("{target} starts the job `{job}`. Without a job of this name, its alarms reach nobody.");
+    Code::TargetBroken.warn(text, "Change the `job` of the target. Its messages wait for a day.")
+}
+
 pub fn of_target(target: &Target) -> Option<Warning> {
     no_topic(target).or_else(|| shared_check(target))
 }

@@ -1,15 +1,17 @@
 //! The likely mistakes in the times of a job.
 
+use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, LocalClock};
-use chrono_flow_model::{CatchUp, Code, Job, JobSpec, Overlap, UnixMs, Warning};
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{CatchUp, Code, Date, Job, JobSpec, Overlap, UnixMs, Warning};
 
 use super::ties::Around;
 
 /// The length of a day on which the clocks go back.
 const DAY_MS_MAX: i64 = 25 * 3_600_000;
-/// A daily job has at most this many runs from one such day ago to the end of today.
-const DAILY_RUNS_MAX: usize = 3;
+/// A job with one run in a period has at most this many from one such day before the period to its end.
+const RARE_RUNS_MAX: usize = 3;
 
 /// Those that a preview of the schedule can have, too.
 pub fn of_schedule(job: &Job, agenda: Option<&Agenda>, after: UnixMs) -> Vec<Warning> {
@@ -82,29 +84,79 @@ pub fn of_moves(job: &Job, agenda: &Agenda, old: Option<&Agenda>, now: UnixMs) -
     first_lost.into_iter().chain(first_waiting).filter(|warning| !warning.is_among(&spec.ignore_warnings)).collect()
 }
 
-/// For an edit that moves the only run of today across the present. It can't tell what has run if `old` is itself of today.
+#[derive(Clone, Copy)]
+enum Period {
+    Day,
+    Week,
+    Month,
+}
+
+impl Period {
+    fn first_day(self, date: Date) -> Date {
+        match self {
+            Period::Day => date,
+            Period::Week => date.plus(-i32::from(date.civil().weekday().to_monday_zero_offset())),
+            Period::Month => Date::of(date.civil().first_of_month()),
+        }
+    }
+
+    fn in_words(self) -> &'static str {
+        match self {
+            Period::Day => "today",
+            Period::Week => "this week",
+            Period::Month => "this month",
+        }
+    }
+
+    /// The run of a job in the period around this date, by the job's own zone. None if it has several.
+    fn only_run(self, date: Date, job: &Job, around: &dyn Around, now: UnixMs) -> Option<UnixMs> {
+        let clock = LocalClock::of(&job.spec);
+        let first = self.first_day(date);
+        let period_of = |at: &UnixMs| self.first_day(clock.date(*at));
+        let since = now - i64::from(clock.date(now).0 - first.0) * DAY_MS - DAY_MS_MAX;
+        let runs = around.agenda(&Job { effective_from: since, ..job.clone() })?.runs(since, since).map(|due| due.at);
+        let runs = Vec::from_iter(runs.take_while(|at| period_of(at) <= first).take(RARE_RUNS_MAX + 1));
+        let is_only = runs.len() <= RARE_RUNS_MAX && runs.iter().filter(|at| period_of(at) == first).count() == 1;
+        runs.last().copied().filter(|_| is_only)
+    }
+}
+
+/// For an edit that moves the only run of a day, a week or a month across the present.
 pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs) -> Option<Warning> {
-    if old.spec.schedule == new.schedule && old.spec.time_zone == new.time_zone || !old.spec.is_enabled || !new.is_enabled {
+    let keeps_times =
+        old.spec.schedule == new.schedule && old.spec.time_zone == new.time_zone && old.spec.business_days == new.business_days;
+    if keeps_times && old.spec.name == new.name || !old.spec.is_enabled || !new.is_enabled {
         return None;
     }
-    let clock = LocalClock::of(new);
-    let today = Some(clock.date(now)).filter(|today| clock.date(old.updated_at) < *today)?;
-    let only_run = |spec: &JobSpec| {
-        let since = now - DAY_MS_MAX;
-        let runs = around.agenda(&Job { effective_from: since, spec: spec.clone(), ..*old })?.runs(since, since).map(|due| due.at);
-        let runs = Vec::from_iter(runs.take_while(|at| clock.date(*at) <= today).take(DAILY_RUNS_MAX + 1));
-        let is_only = runs.len() <= DAILY_RUNS_MAX && runs.iter().filter(|at| clock.date(**at) == today).count() == 1;
-        runs.last().copied().filter(|_| is_only)
-    };
-    let before = only_run(&old.spec)?;
-    let after = only_run(new).filter(|after| (*after > now) != (before > now))?;
-    let [old_time, new_time] = [before, after].map(|at| clock.time(at));
+    let edited = Job { spec: new.clone(), ..*old };
+    // The two zones can have different dates.
+    let clocks = [&old.spec, new].map(LocalClock::of);
+    let mut periods = [Period::Day, Period::Week, Period::Month].into_iter().flat_map(|period| clocks.map(|it| (period, it.date(now))));
+    let (period, before, after) = periods.find_map(|(period, date)| {
+        let before = period.only_run(date, old, around, now).filter(|before| *before > old.created_at)?;
+        let after = period.only_run(date, &edited, around, now).filter(|after| (*after > now) != (before > now))?;
+        Some((period.in_words(), before, after))
+    })?;
+
+    let [old_time, new_time] =
+        [(clocks[0], before), (clocks[1], after)].map(|(clock, at)| format!("{} at {}", clock.date(at), clock.time(at)));
+    // An earlier revision may have had other times.
+    let is_sure = old.updated_at < before.min(after) || old.updated_at == old.created_at;
+    let cause = if keeps_times { " `H` depends on the name." } else { "" };
+    let name = operand(&new.name);
     let warning = if after > now {
-        let text = format!("The job runs twice today: it was due at {old_time}, and is due again at {new_time}.");
-        Code::TodayChanged.warn(text, "If once is enough, skip its next run after this change.")
+        let runs = if is_sure { "runs" } else { "may run" };
+        Code::TodayChanged.warn(
+            format!("The job {runs} twice {period}: it was due on {old_time}, and is due again on {new_time}.{cause}"),
+            format!("If once is enough, skip that run after this change: `chrono-flow job skip {name} {after}`."),
+        )
     } else {
-        let text = format!("The job does not run today: it is no longer due at {old_time}, and {new_time} has passed.");
-        Code::TodayChanged.warn(text, "Run the job by hand if it is needed.")
+        let does = if is_sure { "does" } else { "may" };
+        let until = after.plus_secs(1);
+        Code::TodayChanged.warn(
+            format!("The job {does} not run {period}: it is no longer due on {old_time}, and {new_time} has passed.{cause}"),
+            format!("If it is needed, run it after this change: `chrono-flow job backfill --from {after} --until {until} {name}`."),
+        )
     };
     Some(warning.at("schedule")).filter(|warning| !warning.is_among(&new.ignore_warnings))
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::api::Api;
 use crate::cli::{Apply, Format};
+use crate::commands::targets;
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::screen::{Screen, note};
@@ -16,8 +17,10 @@ use chrono_flow_api::documents::kinds::{KINDS, Kind, World};
 use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::documents::turns::{self, Obstacles};
 use chrono_flow_api::documents::{review, ties};
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::warnings::settings::target_broken;
 use chrono_flow_model::input::tree::{Document, Documents, Place};
-use chrono_flow_model::{Code, Permit, Rights, Warning};
+use chrono_flow_model::{Code, Permit, Rights, Target, Warning};
 use chrono_flow_platform::os::compat::Old;
 
 use super::existing::{add_effects, compare, default_time_zone, look_up, policies, rehearsal, rights, sees_secrets};
@@ -42,6 +45,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
     let mut warnings = review::warnings::all(&documents, &plan, &timers::with_hooks(api, &plan.steps, &there), recognised, screen.now);
     warnings.splice(..0, spare_shared(&mut plan.steps, &documents.read, rights(&who)));
+    warnings.splice(..0, broken_targets(api, &plan.steps));
     let policies = policies(api, &plan.steps);
     warnings.extend(review::warnings::under_policies(&plan.steps, &policies));
     if command.dry_run {
@@ -186,4 +190,15 @@ fn doing(step: &Step) -> &'static str {
         Action::Change => "Changing jobs",
         Action::Delete => "Deleting jobs",
     }
+}
+
+/// The targets whose jobs these steps delete.
+fn broken_targets(api: &Api, steps: &[Step]) -> Vec<(Place, Warning)> {
+    let deleted = Vec::from_iter(steps.iter().filter(|step| step.kind.is_job() && step.action == Action::Delete).map(|step| &*step.name));
+    let broken = |(target, job): (String, String)| {
+        let own = steps.iter().find(|step| step.kind.key == "target" && step.name == target);
+        let keeps_job = own.is_none_or(|step| step.fields.get(field!(Target, job)).is_some_and(|new| *new == job));
+        keeps_job.then(|| (Place::of_file("--prune"), target_broken(Some(&target), &job)))
+    };
+    targets::starting(api, &deleted).into_iter().filter_map(broken).collect()
 }

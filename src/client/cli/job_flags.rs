@@ -56,7 +56,11 @@ const BUSINESS_DAYS: &str = "business-days";
 const WHOLE_VALUES: &[&str] = &["exec", "container-arg"];
 /// The flags for lists that need more help than their schema has, with their values and their help. An empty value is an empty list.
 const TIES: &[(&str, &str, &str)] = &[
-    (AFTER, "JOB[:ON]", "Run after this job, instead of by a schedule. ON is success (default), failure or done. Repeatable. '': none."),
+    (
+        AFTER,
+        "JOB[:ON]",
+        "Run after this job, instead of by a schedule. ON is success (default), failure, done, flow_failure or flow_end. Repeatable. '': none.",
+    ),
     (
         NEEDS,
         "JOB=due|DURATION",

@@ -11,6 +11,7 @@ use crate::failure::{Failure, Outcome};
 use crate::job_fields;
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::summaries::TargetSummary;
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_model::input::fields::normalize;
@@ -89,6 +90,16 @@ pub fn read(schema: &Value, fields: &[String]) -> Result<Map<String, Value>, Fai
     }
     normalize(schema, &mut read, &Zoned::now()).map_err(|misfit| Failure::Usage(misfit.to_string()))?;
     Ok(read)
+}
+
+/// The targets that start one of these jobs, each with its job. They only serve warnings, so an error gives none.
+pub fn starting(api: &Api, jobs: &[&str]) -> Vec<(String, String)> {
+    if jobs.is_empty() {
+        return Vec::new();
+    }
+    let all: Vec<TargetView<Map<String, Value>>> = api.get("/targets").and_then(|list| list.read()).unwrap_or_default();
+    let of_jobs = all.into_iter().filter_map(|it| Some((it.name, it.target.get(field!(Target, job))?.as_str()?.to_owned())));
+    of_jobs.filter(|(_, job)| jobs.contains(&job.as_str())).collect()
 }
 
 #[cfg(test)]

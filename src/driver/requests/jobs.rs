@@ -12,13 +12,13 @@ use chrono_flow_engine::api::{
     Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
 };
 use chrono_flow_engine::query::policies::{PolicyInfo, policy_in_words};
-use chrono_flow_engine::query::{plan, policies, search};
+use chrono_flow_engine::query::{plan, policies, search, troubles};
 use chrono_flow_ledger::{Lane, Ledger, Request};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::rights::folder_change;
 use chrono_flow_model::settings::{FOLDER, POLICY};
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Rule, RunId, UnixMs};
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Rule, RunId, UnixMs, Warning};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{JobFilter, JobPage};
 
@@ -112,6 +112,10 @@ impl JobsApi for EngineHandle {
         let ledger = self.inner.shared.current();
         let is_pending = |id| !self.inner.volatile.runs.has_started(id);
         ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
+    }
+
+    fn edit_warnings(&self, old: &Job, new: Option<&JobSpec>) -> Vec<Warning> {
+        troubles::edits::warnings(&self.inner.shared.current(), old, new)
     }
 
     fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {

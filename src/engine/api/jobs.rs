@@ -9,7 +9,7 @@ use crate::query::spellings::Spellings;
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_model::limits::PAGE_ROWS_MAX;
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Revision, Rule, UnixMs};
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Revision, Rule, UnixMs, Warning};
 use chrono_flow_store::JobFilter;
 
 use super::error::EngineError;
@@ -61,6 +61,11 @@ pub trait JobsApi: Send + Sync + 'static {
     }
     /// See `Changed::pending`.
     fn pending(&self, job: JobId) -> u32;
+    /// The other things that an edit breaks, or a deletion if there is no new job.
+    #[doc(hidden)]
+    fn edit_warnings(&self, _old: &Job, _new: Option<&JobSpec>) -> Vec<Warning> {
+        Vec::new()
+    }
     /// Revisions of a job that are not in the database yet, newest first.
     fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord>;
 

@@ -93,9 +93,15 @@ pub const ROUTES: &[Route] = &[
         .heeds(KEY)
         .reads(named::<NewJobs>)
         .answers(&[(200, Json(named::<BatchResults>))]),
-    route("POST", "/jobs/check", EDITOR, "Checks the secrets and containers of several jobs. Changes nothing.", by!(batch::check))
-        .reads(named::<NewJobs>)
-        .answers(&[(200, Json(named::<BatchWarnings>))]),
+    route(
+        "POST",
+        "/jobs/check",
+        EDITOR,
+        "Checks the secrets, containers and open runs of several jobs. Changes nothing.",
+        by!(batch::check),
+    )
+    .reads(named::<NewJobs>)
+    .answers(&[(200, Json(named::<BatchWarnings>))]),
     route("GET", "/jobs/by-name/{name}", ANY_ROLE, "Returns the job with this name.", by!(jobs::read_by_name))
         .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])

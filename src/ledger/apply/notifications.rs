@@ -25,7 +25,8 @@ use chrono_flow_model::notifications::health::is_failure_of;
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
-    Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Target, TargetKind, UnixMs,
+    Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobSpec, JobTrouble, Notify, Rule, Run, RunId, RunState, Target,
+    TargetKind, UnixMs,
 };
 
 /// Maximum number of waiting messages for one target, not counting those that count the others.
@@ -100,9 +101,14 @@ impl Ledger {
         if !self.has_targets() {
             return None;
         }
-        let name = job.head().name;
-        let spec = job.unpack().spec;
-        let mut layers = vec![(None, spec.notify)];
+        self.rule_of_spec(&job.unpack().spec)
+    }
+
+    /// The same for a job that need not be stored.
+    #[doc(hidden)]
+    pub fn rule_of_spec(&self, spec: &JobSpec) -> Option<Rule> {
+        let name = &*spec.name;
+        let mut layers = vec![(None, spec.notify.clone())];
         for folder in folders_of(name) {
             layers.extend(self.setting(FOLDER.name, folder).map(|text| (Some(folder), notify_of(text))));
         }

@@ -5,8 +5,11 @@
 //!
 //! - `facts`: what the list follows from. `workers`, `hosts` and `credentials` have the troubles of these parts, and this file the rest.
 //! - `unmatched` finds the jobs without a worker. That takes longer, so the driver asks it separately.
+//!
+//! `edits` warns of the troubles that the edit of a job causes.
 
 pub mod credentials;
+pub mod edits;
 mod facts;
 mod hosts;
 pub mod unmatched;

@@ -35,7 +35,8 @@ pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
     context.engine.catch_up().await;
     let warnings = move |job: &Map<String, Value>| {
-        job_json::parse(job, None, context.reading()).iter().flat_map(|spec| lookup::warnings::of_workers(&context, spec)).collect()
+        let Ok(spec) = job_json::parse(job, None, context.reading()) else { return Default::default() };
+        lookup::warnings::of_workers(&context, &spec).into_iter().chain(lookup::warnings::of_replacing(&context, &spec)).collect()
     };
     let results = tokio::task::spawn_blocking(move || jobs.iter().map(warnings).collect()).await.map_err(Problem::internal)?;
     reply::json(StatusCode::OK, &BatchWarnings { results })

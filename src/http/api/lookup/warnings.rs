@@ -29,7 +29,9 @@ pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
     let mut around = context.engine.policies(Some(&policy_warnings::without_blank_parts(&job.spec.name)));
     around.extend(old_name.filter(|old| **old != *job.spec.name).into_iter().flat_map(|old| context.engine.policies(Some(old))));
     let mut found = warnings::of_job(job, &Seen(context), context.now_to_show());
-    found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), context.now_to_show())));
+    let counts_from = context.now_to_show().max(job.effective_from);
+    found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), counts_from)));
+    found.extend(old.into_iter().flat_map(|old| context.engine.edit_warnings(old, Some(&job.spec))));
     found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
     found.extend(context.engine.container_warning(&job.spec));
     found
@@ -38,6 +40,11 @@ pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
 /// Those about secrets and containers. A plan can't find them in the documents.
 pub fn of_workers(context: &Context, job: &JobSpec) -> Vec<Warning> {
     warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.container_warning(job)).collect()
+}
+
+/// Those about the open runs of the job that this one would replace.
+pub fn of_replacing(context: &Context, job: &JobSpec) -> Vec<Warning> {
+    context.engine.job_named(&job.name).map(|old| context.engine.edit_warnings(&old, Some(job))).unwrap_or_default()
 }
 
 pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {

@@ -11,7 +11,7 @@ use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::settings::{FOLDER, POLICY};
 use chrono_flow_model::{
-    Folder, FolderInfo, Grant, Job, JobId, JobRecord, JobSpec, PausedBy, Permit, Policy, Reach, Revision, Rule, SpecText, UnixMs,
+    Folder, FolderInfo, Grant, Job, JobId, JobRecord, JobSpec, PausedBy, Permit, Policy, Reach, Revision, Rule, SpecText, UnixMs, Warning,
 };
 use chrono_flow_store::JobFilter;
 
@@ -103,6 +103,12 @@ impl EngineGuard {
 
     pub fn pending(&self, job: JobId) -> u32 {
         self.engine.read(|engine| engine.pending(job))
+    }
+
+    /// They tell of the settings around both names, so the caller must be an editor of both.
+    pub fn edit_warnings(&self, old: &Job, new: Option<&JobSpec>) -> Vec<Warning> {
+        let may_edit = new.into_iter().chain([&old.spec]).all(|job| self.caller.rights.over_job(&job.name).has(Permit::Edit));
+        if may_edit { self.engine.read(|engine| engine.edit_warnings(old, new)) } else { Vec::new() }
     }
 
     pub fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {

@@ -67,6 +67,8 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
     if !dropped.is_empty() {
         warning += &format!(" This drops {}. Nobody is told that this work stays undone.", ui::listed(dropped.into_iter()));
     }
+    let deleted = ids.iter().filter(|_| action == "delete").filter_map(|id| visit.job(*id));
+    warning.extend(deleted.flat_map(|job| visit.context.engine.edit_warnings(&job, None)).take(NAMES_SHOWN).map(|it| format!(" {it}")));
     let anyway = if warning.is_empty() { "" } else { " anyway" };
     let question = Question {
         title: &format!("{verb} {what}?"),
