@@ -69,7 +69,7 @@ impl Cluster {
 
     /// Like `start`, with this log level for the worker.
     pub fn start_logging(slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
-        Cluster::start_program(crate::support::EXE, slots, election_timeout_ms, worker_log)
+        Cluster::start_program(crate::support::exe(), slots, election_timeout_ms, worker_log)
     }
 
     /// Like `start_logging`, with any build of the program.
@@ -243,7 +243,7 @@ pub fn wait_for(what: &str, pause: Duration, mut is_there: impl FnMut() -> Resul
 pub fn one_server(dir: &Path, more: &[(&str, String)]) -> Result<(Process, Api)> {
     let address = http_address(&own_address(), 0);
     let flags = [("--http-listen", address.clone()), ("--http-insecure", "true".to_owned())];
-    Ok((process(dir, "server", crate::support::EXE, &[&flags, more].concat())?, Api::new(&address)))
+    Ok((process(dir, "server", crate::support::exe(), &[&flags, more].concat())?, Api::new(&address)))
 }
 
 fn worker(dir: &Path, host: &str, program: &str, number: u64, slots: u32) -> Result<Process> {

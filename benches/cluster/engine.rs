@@ -3,8 +3,6 @@
 //! The members are in this process and exchange frames in memory. The worker is a session that accepts everything immediately. Time is an
 //! argument of the engine, and advances as fast as the engine can follow. So this measures: calculating fires, writing the entry to a
 //! quorum's disks, applying it on all three, and preparing the orders for the worker.
-//!
-//! `CHRONO_FLOW_BENCH_OTHER` names the program of this bench from another commit. Both then take turns.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -23,7 +21,7 @@ use chrono_flow::rpc::peer::FRAMES_BYTES_MAX;
 use chrono_flow_ledger::OccurrenceCommand;
 use uuid::Uuid;
 
-use crate::support::figures::{Cpu, median, print_ratio};
+use crate::support::figures::{Cpu, median};
 use crate::support::{Effort, bare, calendars, directory};
 
 const MEMBERS: [NodeId; 3] = [1, 2, 3];
@@ -57,16 +55,6 @@ pub fn run(effort: Effort) -> Result<()> {
         }
         println!("| {name:<36} | {:>7.0} | {:>26.1} |", median(rates), median(costs));
     }
-    let Ok(other) = std::env::var("CHRONO_FLOW_BENCH_OTHER") else { return Ok(()) };
-    let mut pairs = Vec::new();
-    for _ in 0..effort.pick(6, 1) {
-        // With the variable, the other bench would start itself without end.
-        let output = std::process::Command::new(&other).args(["quick", "engine"]).env_remove("CHRONO_FLOW_BENCH_OTHER").output()?;
-        let table = String::from_utf8(output.stdout)?;
-        let theirs = table.split('|').skip_while(|cell| !cell.contains("ended, recorded")).nth(1).context("the other bench has failed")?;
-        pairs.push((runtime.block_on(round(Duration::from_secs(3), true, &jobs))?.per_s, theirs.trim().parse()?));
-    }
-    print_ratio("\nfires decided, ended and recorded, by the other bench", pairs, "2 for b19ac89");
     Ok(())
 }
 

@@ -55,6 +55,7 @@ fn main() -> anyhow::Result<()> {
         ("jobs", jobs::run),
         ("pages", pages::run),
         ("occurrences", pages::of_occurrences),
+        ("footprint", costs::footprint::run),
         ("versus", support::versus::run::<cluster::Cluster>),
     ])
 }

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 
-use crate::support::EXE;
+use crate::support::exe;
 
 /// The one setting that a worker inherits from the bench.
 const KEEP_RUNS: &str = "CHRONO_FLOW_KEEP_RUNS_S";
@@ -29,7 +29,7 @@ impl Process {
     /// A process that works in `dir`. It is not started yet.
     pub fn new(dir: &Path, flags: Vec<String>) -> Result<Process> {
         std::fs::create_dir(dir)?;
-        Ok(Process { dir: dir.to_owned(), flags, log: "info", program: EXE.into(), has_tls: true, child: None })
+        Ok(Process { dir: dir.to_owned(), flags, log: "info", program: exe().into(), has_tls: true, child: None })
     }
 
     /// Starts the process. Its log goes to the file `log` in its directory.

@@ -45,7 +45,7 @@ fn compare(sandbox: &Sandbox, rounds: i64) {
     let port = reserve_port("127.0.0.1");
     let address = port.local_addr().unwrap().to_string();
     let mut server = Node::new("server", &dir.path().join("server"), vec!["--http-listen".into(), address.clone()]);
-    server.exe = Some(std::env::var_os("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or(env!("CARGO_BIN_EXE_chrono-flow").into()).into());
+    server.exe = Some(std::env::var_os("CHRONO_FLOW_BENCH_BUILD").unwrap_or(env!("CARGO_BIN_EXE_chrono-flow").into()).into());
     server.env.extend(sandbox.worker_env("bench").into_iter().map(|(name, value)| (name, value.into())));
     server.start();
     let api = Api::new(&address);
@@ -79,8 +79,9 @@ fn compare(sandbox: &Sandbox, rounds: i64) {
         }
         (ours.late_ms(due_ms + period_ms / 2), theirs.late_ms(due_ms))
     };
+    figures::print_ratio_head();
     figures::print_ratio(&format!("{}, ms late", sandbox.backend.title()), (0..rounds).map(round), "at most 1");
-    println!("load {}", figures::load().unwrap());
+    println!("\nload {}", figures::load().unwrap());
     server.stop();
 }
 

@@ -16,7 +16,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::support::figures::median;
-use crate::support::{EXE, Effort, bare, directory};
+use crate::support::{Effort, bare, directory, exe};
 
 const COMMAND: &str = ":";
 const AT_ONCE: usize = 64;
@@ -75,7 +75,7 @@ struct Served {
 impl Served {
     fn start(runtime: &tokio::runtime::Runtime, run_as: &[(String, String)]) -> Result<Served> {
         let dir = directory()?;
-        let launched = Guardian::start(EXE.as_ref(), run_as)?.begin(dir.path())?;
+        let launched = Guardian::start(exe().as_ref(), run_as)?.begin(dir.path())?;
         let (guardian, notices) = runtime.block_on(async { launched.attach() })?;
         guardian.set_lease(u64::MAX, u64::MAX);
         let ends = Ends::default();

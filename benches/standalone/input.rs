@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 
 use crate::server::Server;
 use crate::support::figures::median;
-use crate::support::{EXE, Effort, directory};
+use crate::support::{Effort, directory, exe};
 
 const APPLY: &str = "apply --dry-run -f";
 const JSON_JOB: &str = r#"{"name": "jN", "schedule": "0 6 1 1 *", "command": "echo N", "env": {"A": "1"}, "retry": {"max_attempts": 3}}"#;
@@ -72,8 +72,8 @@ fn write(path: &Path, [start, job, between, end]: &[&str; 4], jobs: usize) -> Re
 
 /// The processor time in seconds, and the peak memory in megabytes.
 fn measure(server: &Server, command: &str, file: &Path) -> Result<(f64, f64)> {
-    let (program, log) = (std::env::var("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or_else(|_| EXE.to_owned()), file.with_extension("log"));
-    let mut client = Command::new(program);
+    let log = file.with_extension("log");
+    let mut client = Command::new(exe());
     client.args(["--server", &server.url("")]).args(command.split(' ')).arg(file).stdout(Stdio::null()).stderr(File::create(&log)?);
     let (pid, mut status) = (i32::try_from(client.spawn()?.id())?, 0);
     // SAFETY: all zeros are a valid `rusage`, and both pointers are valid during the call.

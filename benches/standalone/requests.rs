@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::server::{self, Server};
 use crate::support::burst::{self, SLOTS};
-use crate::support::figures::{Cpu, children_of, median, print_ratio, proportional_bytes};
+use crate::support::figures::{Cpu, children_of, median, print_ratio, print_ratio_head, proportional_bytes};
 use crate::support::{Effort, directory, now, sleep_until};
 use crate::throughput::{AHEAD_MS, COUNT_FROM_MS, history, wait_recorded};
 
@@ -33,8 +33,9 @@ pub fn rate(effort: Effort) -> Result<()> {
         check_log(&mut nginx, runs)?;
         costs.push(cpu_ms);
     }
-    print_ratio("recorded runs/s, by requests/s of curl", rates, "0.5 or more");
-    println!("CPU-ms a run, in all our processes: {:.3}", median(costs));
+    print_ratio_head();
+    print_ratio("recorded runs/s, against requests/s of curl", rates, "0.5 or more");
+    println!("\nCPU-ms a run, in all our processes: {:.3}", median(costs));
     Ok(())
 }
 

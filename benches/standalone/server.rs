@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::burst::SLOTS;
 use crate::support::versus::{Side, body};
-use crate::support::{EXE, bare, directory, now};
+use crate::support::{bare, directory, exe, now};
 
 /// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -33,8 +33,7 @@ pub struct Server {
 impl Server {
     /// Starts the program, and waits until it is ready. Its log goes to the file `log`.
     pub fn start(dir: &Path, slots: u32) -> Result<Server> {
-        // Another build, for comparison.
-        Server::start_program(&std::env::var("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or_else(|_| EXE.to_owned()), dir, slots)
+        Server::start_program(exe(), dir, slots)
     }
 
     fn start_program(program: &str, dir: &Path, slots: u32) -> Result<Server> {

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::figures::median;
 use super::starts::{Fifo, Lateness, jobs};
 use super::versus::{Side, send};
-use super::{EXE, Effort, directory, now};
+use super::{Effort, directory, exe, now};
 
 const RATE: usize = 100;
 const SECONDS: usize = 5;
@@ -17,7 +17,7 @@ const AHEAD_MS: i64 = 4_000;
 const LOADS: [Option<(&str, u32)>; 3] = [None, Some((":", 1)), Some(("sleep 1", 100))];
 
 pub fn run<S: Side>(effort: Effort) -> Result<()> {
-    let (mut side, mut results) = (S::launch(EXE)?, LOADS.map(|_| Vec::new()));
+    let (mut side, mut results) = (S::launch(exe())?, LOADS.map(|_| Vec::new()));
     for _ in 0..effort.pick(5, 1) {
         for (load, results) in LOADS.into_iter().zip(&mut results) {
             results.push(round(&mut side, load)?);

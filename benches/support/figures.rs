@@ -6,6 +6,8 @@ use anyhow::{Context, Result};
 
 /// Ticks per second in /proc. Linux always uses this value for programs (proc(5), USER_HZ).
 const TICKS_PER_S: f64 = 100.0;
+/// With fewer rounds, even the lowest and the highest one don't hold the true median with 95 % confidence.
+const ROUNDS_FOR_RANGE: usize = 6;
 
 /// The value of this percentile. The list must not be empty.
 pub fn percentile(sorted: &[f64], percent: f64) -> f64 {
@@ -26,13 +28,27 @@ pub fn median_range(mut values: Vec<f64>) -> (f64, f64) {
     (values[outside], values[values.len() - 1 - outside])
 }
 
-/// Prints the medians of both sides of these rounds, and the median of their ratios with its range.
+/// Begins a table for [`print_ratio`].
+pub fn print_ratio_head() {
+    println!("\n| | this | other | ratio (95 % range) | rounds | aim |\n|---|--:|--:|--:|--:|--:|");
+}
+
+/// Prints a row with the medians of both sides of these rounds, and the median of their ratios with its range.
 pub fn print_ratio(name: &str, rounds: impl IntoIterator<Item = (f64, f64)>, aim: &str) {
     let (ours, theirs): (Vec<f64>, Vec<f64>) = rounds.into_iter().unzip();
     let ratios: Vec<f64> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
-    let ((lowest, highest), rounds) = (median_range(ratios.clone()), ratios.len());
-    let [ours, theirs, ratio] = [ours, theirs, ratios].map(median);
-    println!("{name}: {ours:.3} by {theirs:.3} = {ratio:.3} ({lowest:.3} to {highest:.3}, {rounds} rounds; aim: {aim})");
+    let rounds = ratios.len();
+    let (lowest, highest) = median_range(ratios.clone());
+    let range = if rounds >= ROUNDS_FOR_RANGE { format!(" ({lowest:.2} to {highest:.2})") } else { String::new() };
+    println!("| {name} | {} | {} | {:.2}{range} | {rounds} | {aim} |", rounded(median(ours)), rounded(median(theirs)), median(ratios));
+}
+
+fn rounded(figure: f64) -> String {
+    match figure {
+        100.0.. => format!("{figure:.0}"),
+        10.0.. => format!("{figure:.1}"),
+        _ => format!("{figure:.2}"),
+    }
 }
 
 /// The load averages of the machine.

@@ -11,7 +11,7 @@ use chrono_flow::model::{Edge, FanOut, JobSpec, On, UnixMs};
 use super::figures::{median, median_range, percentile};
 use super::starts::{Fifo, Lateness, Start, VARIABLE, command};
 use super::versus::Side;
-use super::{EXE, Effort, burst, directory, now};
+use super::{Effort, burst, directory, exe, now};
 
 /// The commands that follow each other in one round.
 const CHAIN: usize = 50;
@@ -29,7 +29,7 @@ struct Bench<S> {
 
 pub fn run<S: Side>(effort: Effort, aim_ms: u32) -> Result<()> {
     let dir = directory()?;
-    let mut bench = Bench { side: S::launch(EXE)?, fifo: Fifo::new(dir.path())? };
+    let mut bench = Bench { side: S::launch(exe())?, fifo: Fifo::new(dir.path())? };
     ureq::put(bench.side.url(&format!("/locks/{LOCK}"))?).header("content-type", "application/json").send(r#"{"max": 1}"#)?;
     let (mut steps, mut locks, mut shell) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..effort.pick(5, 1) {

@@ -11,12 +11,17 @@ pub mod starts;
 pub mod teams;
 pub mod versus;
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use chrono_flow::model::UnixMs;
 
-pub const EXE: &str = env!("CARGO_BIN_EXE_chrono-flow");
+/// The program that is measured.
+pub fn exe() -> &'static str {
+    static GIVEN: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("CHRONO_FLOW_BENCH_BUILD").ok());
+    GIVEN.as_deref().unwrap_or(env!("CARGO_BIN_EXE_chrono-flow"))
+}
 
 /// The size of a measurement.
 #[derive(Clone, Copy)]
@@ -47,13 +52,13 @@ pub fn run(sections: &[(&str, Section)]) -> Result<()> {
         let names: Vec<&str> = sections.iter().map(|(name, _)| *name).collect();
         bail!("there is no section `{unknown}`; there are {}, and `quick`", names.join(", "));
     }
-    println!("{} cores, load {}", std::thread::available_parallelism()?, figures::load()?);
+    eprintln!("{} cores, load {}", std::thread::available_parallelism()?, figures::load()?);
     for (name, section) in sections {
         if wanted.is_empty() || wanted.iter().any(|word| word == name) {
             section(Effort { is_quick })?;
         }
     }
-    println!("\nload at the end {}", figures::load()?);
+    eprintln!("\nload at the end {}", figures::load()?);
     Ok(())
 }
 

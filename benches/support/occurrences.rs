@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use chrono_flow::model::JobSpec;
 
-use super::figures::print_ratio;
+use super::figures::{print_ratio, print_ratio_head};
 use super::{Effort, now};
 
 pub const JOBS: i64 = 5_000;
@@ -34,6 +34,7 @@ pub fn compare(effort: Effort, database: &str, get: impl Fn(&str) -> Result<Stri
         Ok(took_ms)
     };
     let older = format!("&until={}", now() - OLDER_MS);
+    print_ratio_head();
     for (name, owner, of_occurrences, of_runs) in [
         ("all jobs, each with its own instant", "", &*older, &*older),
         ("all jobs, thousands at one instant", "", "", ""),

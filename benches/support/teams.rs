@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 use chrono_flow::model::{JobSpec, Overlap, UnixMs};
 use serde_json::{Value, json};
 
-use super::figures::{median, print_ratio};
+use super::figures::{median, print_ratio, print_ratio_head};
 use super::starts::{Fifo, Lateness, jobs};
 use super::versus::{Side, send};
-use super::{EXE, Effort, directory, now, sleep_until};
+use super::{Effort, directory, exe, now, sleep_until};
 
 const TEAMS: usize = 19;
 const RATE: usize = 5 * TEAMS;
@@ -46,7 +46,7 @@ struct Round {
 }
 
 pub fn run<S: Side>(effort: Effort) -> Result<()> {
-    let mut side = S::launch(EXE)?;
+    let mut side = S::launch(exe())?;
     let mut results = FLOODS.map(|flood| (flood, Vec::new()));
     for _ in 0..effort.pick(9, 3) {
         for (flood, rounds) in &mut results {
@@ -61,9 +61,10 @@ pub fn run<S: Side>(effort: Effort) -> Result<()> {
         println!("| {} | {:.0} | {:.1} | {:.1} |", flood.name(), of(|it| it.flood_per_s), of(|it| it.others.p50), of(|it| it.others.p99));
     }
     let [(_, quiet), flooded @ ..] = &results;
+    print_ratio_head();
     for (flood, rounds) in flooded {
         let pairs = rounds.iter().zip(quiet).map(|(flooded, quiet)| (flooded.others.p99, quiet.others.p99));
-        print_ratio(&format!("p99 with {}, by a quiet cluster", flood.name()), pairs, "at most 1.5 with `runs_max`");
+        print_ratio(&format!("p99 with {}, against a quiet cluster", flood.name()), pairs, "at most 1.5 with `runs_max`");
     }
     Ok(())
 }

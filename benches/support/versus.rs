@@ -9,9 +9,11 @@ use anyhow::{Result, ensure};
 use chrono_flow::model::{JobSpec, Overlap, UnixMs};
 use serde_json::{Value, json};
 
-use super::figures::{median, median_range};
+use super::figures::{median, print_ratio, print_ratio_head};
 use super::starts::{Fifo, Lateness, Start, command};
-use super::{EXE, Effort, directory, now, sleep_until};
+use super::{Effort, directory, exe, now, sleep_until};
+
+pub const AIM_OF_COSTS: &str = "at most 1.05";
 
 const TURN_MS: i64 = 1_000;
 /// Equal to the look-ahead, so each program decides its next turn in its own one.
@@ -53,25 +55,27 @@ pub fn body(job: &JobSpec) -> String {
     fields.to_string()
 }
 
+pub fn other_program() -> Option<String> {
+    let named = std::env::var("CHRONO_FLOW_BENCH_PROGRAM");
+    named.inspect_err(|_| eprintln!("a section is left out, because CHRONO_FLOW_BENCH_PROGRAM names no other program")).ok()
+}
+
 pub fn run<S: Side>(effort: Effort) -> Result<()> {
-    let Ok(other) = std::env::var("CHRONO_FLOW_BENCH_PROGRAM") else {
-        println!("\n## Versus: left out, because CHRONO_FLOW_BENCH_PROGRAM names no other program");
-        return Ok(());
-    };
+    let Some(other) = other_program() else { return Ok(()) };
     let (mut bursts, mut steady) = (Vec::new(), Vec::new());
     // New processes in each round, because no two starts of a program are equally fast.
     for round in 0..effort.pick(6, 2) {
-        let mut sides = [S::launch(EXE)?, S::launch(&other)?];
+        let mut sides = [S::launch(exe())?, S::launch(&other)?];
         steady.extend(take_turns(&mut sides, round, &STEADY)?);
         bursts.extend(take_turns(&mut sides, round, &BURST)?);
     }
     let longest = bursts.iter().map(|[this, other]| this.max.max(other.max));
     ensure!(median(longest.collect()) < TURN_MS as f64, "this machine can't start {} commands in one turn", BURST.runs);
-    println!("\n## Versus {other}: medians of {} pairs\n", bursts.len());
-    println!("| | this | other | this by other | with 95 % confidence |\n|---|--:|--:|--:|--:|");
-    row("runs/s", &bursts, |late| BURST.runs as f64 * 1000.0 / late.max);
-    row("late at 100 runs/s, p50, ms", &steady, |late| late.p50);
-    row("late at 100 runs/s, p99, ms", &steady, |late| late.p99);
+    println!("\n## Under load, against the other program");
+    print_ratio_head();
+    row("runs a second", &bursts, |late| BURST.runs as f64 * 1000.0 / late.max, "at least 0.95");
+    row("ms late at 100 runs a second, p50", &steady, |late| late.p50, AIM_OF_COSTS);
+    row("ms late at 100 runs a second, p99", &steady, |late| late.p99, AIM_OF_COSTS);
     Ok(())
 }
 
@@ -104,9 +108,6 @@ fn by_turn(mut starts: Vec<Start>, load: &Load) -> Vec<Lateness> {
     starts.chunks(load.runs).map(Lateness::of).collect()
 }
 
-fn row(name: &str, pairs: &[[Lateness; 2]], figure: fn(&Lateness) -> f64) {
-    let [this, other] = [0, 1].map(|side| median(pairs.iter().map(|pair| figure(&pair[side])).collect()));
-    let ratios: Vec<f64> = pairs.iter().map(|[this, other]| figure(this) / figure(other)).collect();
-    let (lowest, highest) = median_range(ratios.clone());
-    println!("| {name} | {this:.2} | {other:.2} | {:.3} | {lowest:.3} to {highest:.3} |", median(ratios));
+fn row(name: &str, pairs: &[[Lateness; 2]], figure: fn(&Lateness) -> f64, aim: &str) {
+    print_ratio(name, pairs.iter().map(|[this, other]| (figure(this), figure(other))), aim);
 }

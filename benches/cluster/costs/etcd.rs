@@ -37,7 +37,7 @@ impl Etcd {
         let leads = |api: &Api| api.post("/v3/maintenance/status", "{}").is_ok_and(|it| it["leader"] == it["header"]["member_id"]);
         wait_for("etcd", Duration::from_millis(100), || Ok((1..=3).any(|id| leads(&api(id)))))?;
         let leader = (1..=3).map(api).find(leads).context("etcd has lost its leader")?;
-        println!("{}", leader.get("/version")?);
+        eprintln!("{}", leader.get("/version")?);
         Ok(Etcd { members, leader, _dir: dir })
     }
 

@@ -11,7 +11,7 @@ use tokio_postgres::types::ToSql;
 use uuid::Uuid;
 
 use crate::database::{self, Database};
-use crate::support::figures::print_ratio;
+use crate::support::figures::{print_ratio, print_ratio_head};
 use crate::support::{Effort, bare, now};
 
 /// As many as a recorder takes when it has to catch up.
@@ -59,7 +59,8 @@ pub fn run(effort: Effort) -> Result<()> {
         let ids = (0..batches).map(|_| rows.ids().collect()).collect();
         pairs.push((ours, rate(ids, |ids| insert_bare(ids, &database, &insert))?));
     }
-    print_ratio("rows/s, by a bare insert with the same indexes", pairs, "0.9");
+    print_ratio_head();
+    print_ratio("rows/s, against a bare insert with the same indexes", pairs, "0.9");
     store.close();
     Ok(())
 }

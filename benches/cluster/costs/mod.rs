@@ -2,6 +2,7 @@
 //! beside a promise.
 
 mod etcd;
+pub mod footprint;
 pub mod history;
 pub mod lateness;
 pub mod rest;

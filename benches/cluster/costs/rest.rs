@@ -7,9 +7,9 @@ use anyhow::Result;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS, one_server, wait_for};
 use crate::jobs::job;
-use crate::support::figures::{Cpu, guardian_of, median, print_ratio};
+use crate::support::figures::{Cpu, guardian_of, median, print_ratio, print_ratio_head};
 use crate::support::versus::body;
-use crate::support::{EXE, Effort, directory};
+use crate::support::{Effort, directory};
 
 use super::etcd::Etcd;
 
@@ -30,27 +30,20 @@ pub fn run(effort: Effort) -> Result<()> {
     let (pid, guardian) = (server.pid()?, guardian_of(server.pid()?)?);
     let read = || Ok([etcd.cpu_ms()?, cluster.bill()?.controllers_ms, Cpu::of(pid)?.own_ms + Cpu::of(guardian)?.own_ms]);
     let rounds: Vec<[f64; 3]> = (0..effort.pick(9, 2)).map(|_| per_second(10, read)).collect::<Result<_>>()?;
-    print_ratio("three controllers, by three etcd members", rounds.iter().map(|[etcd, cluster, _]| (*cluster, *etcd)), "0.5");
-    print_ratio("one machine with its guardian, by the same", rounds.iter().map(|[etcd, _, server]| (*server, *etcd)), "0.05");
+    print_ratio_head();
+    print_ratio("three controllers, against three etcd members", rounds.iter().map(|[etcd, cluster, _]| (*cluster, *etcd)), "0.5");
+    print_ratio("one machine with its guardian, against the same", rounds.iter().map(|[etcd, _, server]| (*server, *etcd)), "0.05");
     Ok(())
 }
 
 pub fn with_workers(effort: Effort) -> Result<()> {
     println!("\n## At rest: CPU-ms a second of all controllers for each of {WORKERS} real workers\n");
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for _ in 0..effort.rounds() {
-        ours.push(per_worker(EXE)?);
-        theirs.extend(std::env::var("CHRONO_FLOW_BENCH_PROGRAM").ok().map(|other| per_worker(&other)).transpose()?);
-    }
-    match theirs.is_empty() {
-        true => println!("{:.3}", median(ours)),
-        false => print_ratio("by the other program", ours.into_iter().zip(theirs), "0.2 for b19ac89"),
-    }
+    println!("{:.3}", median((0..effort.rounds()).map(|_| per_worker()).collect::<Result<_>>()?));
     Ok(())
 }
 
-fn per_worker(program: &str) -> Result<f64> {
-    let cluster = Cluster::start_program(program, 4, ELECTION_TIMEOUT_MS, "info")?;
+fn per_worker() -> Result<f64> {
+    let cluster = Cluster::start(4, ELECTION_TIMEOUT_MS)?;
     let read = || Ok([cluster.bill()?.controllers_ms]);
     sleep(SETTLE / 2);
     let [before] = per_second(3, read)?;

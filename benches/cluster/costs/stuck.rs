@@ -5,7 +5,7 @@ use chrono_flow::model::JobSpec;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::once;
-use crate::support::figures::print_ratio;
+use crate::support::figures::{print_ratio, print_ratio_head};
 use crate::support::starts::{Fifo, Lateness, command};
 use crate::support::{Effort, now};
 
@@ -26,7 +26,8 @@ pub fn run(effort: Effort) -> Result<()> {
     let mut starts = fifo.read(4 * rounds as usize)?;
     starts.retain(|start| start.late_ms > 500.0);
     ensure!(!starts.is_empty(), "no run has waited");
-    print_ratio("by the second in the guarantees", starts.iter().map(|start| (start.late_ms, 1_000.0)), "1.2");
-    println!("at most {:.0}", Lateness::of(&starts).max);
+    print_ratio_head();
+    print_ratio("against the second in the guarantees", starts.iter().map(|start| (start.late_ms, 1_000.0)), "1.2");
+    println!("\nat most {:.0}", Lateness::of(&starts).max);
     Ok(())
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cluster::{Bill, Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::{self, COMMAND, SLOTS};
-use crate::support::figures::{median, print_ratio};
+use crate::support::figures::{median, print_ratio, print_ratio_head};
 use crate::support::{Effort, now, sleep_until};
 
 /// From the creation of the jobs to their instant.
@@ -52,8 +52,9 @@ pub fn run(effort: Effort) -> Result<()> {
     let (own, commands) = (bare(|bare| bare.cpu.own_ms) / runs as f64, bare(|bare| bare.cpu.children_ms) / runs as f64);
     let per_s = bare(|bare| bare.per_s);
     println!("| bare loop   | {per_s:>6.0} | {per_s:>11.0} | {:>25} | {own:>6.2} | {:>8} | {:>8} | {commands:>8.2} |", "", "", "");
-    print_ratio("\nruns/s, by the bare loop", ours.iter().zip(&bares).map(|(ours, bare)| (ours.per_s, bare.per_s)), "0.95");
-    print_ratio("ms of the controllers, by the commands", ours.iter().map(|it| (it.bill.controllers_ms, it.bill.commands_ms)), "0.2");
+    print_ratio_head();
+    print_ratio("runs/s, against the bare loop", ours.iter().zip(&bares).map(|(ours, bare)| (ours.per_s, bare.per_s)), "0.95");
+    print_ratio("ms of the controllers, against the commands", ours.iter().map(|it| (it.bill.controllers_ms, it.bill.commands_ms)), "0.2");
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use chrono_flow_test_support::random::Random;
 use serde_json::json;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS, wait_for};
-use crate::support::figures::print_ratio;
+use crate::support::figures::{print_ratio, print_ratio_head};
 use crate::support::{Effort, now};
 
 use super::etcd::Etcd;
@@ -47,8 +47,9 @@ pub fn run(effort: Effort) -> Result<()> {
         let lasting = BATCHED as f64 / (BATCHED as f64 / batched + answered.elapsed().as_secs_f64());
         rounds.push([single, batched, lasting].map(|ours| (ours, put)));
     }
-    print_ratio("single timers, by etcd's puts", rounds.iter().map(|round| round[0]), "2");
-    print_ratio("timers in batches, by etcd's puts", rounds.iter().map(|round| round[1]), "10");
+    print_ratio_head();
+    print_ratio("single timers, against etcd's puts", rounds.iter().map(|round| round[0]), "2");
+    print_ratio("timers in batches, against etcd's puts", rounds.iter().map(|round| round[1]), "10");
     print_ratio("the same until the database has them", rounds.iter().map(|round| round[2]), "none");
     Ok(())
 }

@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS, wait_for};
 use crate::jobs::job;
 use crate::support::Effort;
-use crate::support::figures::print_ratio;
+use crate::support::figures::{print_ratio, print_ratio_head};
 use crate::support::versus::body;
 
 use super::etcd::Etcd;
@@ -35,8 +35,9 @@ pub fn run(effort: Effort) -> Result<()> {
         recorded((2 * round + 2) * REQUESTS)?;
         rounds.push((created, edited, rate(&etcd.leader, numbers().map(|n| Etcd::put(&job(n).name, &body(&job(n)))))?));
     }
-    print_ratio("creations, by etcd's puts", rounds.iter().map(|(created, _, put)| (*created, *put)), "2");
-    print_ratio("edits, by creations", rounds.iter().map(|(created, edited, _)| (*edited, *created)), "0.9");
+    print_ratio_head();
+    print_ratio("creations, against etcd's puts", rounds.iter().map(|(created, _, put)| (*created, *put)), "2");
+    print_ratio("edits, against creations", rounds.iter().map(|(created, edited, _)| (*edited, *created)), "0.9");
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use crate::postgres::Postgres;
 use crate::process::Process;
 use crate::support::figures::{Cpu, resident_bytes};
 use crate::support::starts::{Lateness, Start};
-use crate::support::{EXE, Effort, now, sleep_until};
+use crate::support::{Effort, exe, now, sleep_until};
 
 use super::light;
 
@@ -40,7 +40,7 @@ fn round(workers: usize, per_s: usize, period_s: usize, seconds: i64) -> Result<
     let jobs = per_s * period_s;
     println!("\n## {workers} light workers and {per_s} fires a second of {jobs} jobs, for {seconds} s\n");
     let fires = per_s * seconds as usize;
-    let mut cluster = Cluster::prepare_on(Postgres::start_with(&DATABASE), EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
+    let mut cluster = Cluster::prepare_on(Postgres::start_with(&DATABASE), exe(), 1, &[("--history-runs", (2 * fires).to_string())])?;
     // The handshakes of both sides would fill two cores for a minute, and again after each kill.
     cluster.controllers.values_mut().chain([&mut cluster.worker]).for_each(|process| process.has_tls = false);
     cluster.start_all()?;

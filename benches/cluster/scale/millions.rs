@@ -16,16 +16,18 @@ use crate::process::Process;
 use crate::support::figures::{Cpu, peak_bytes, resident_bytes};
 use crate::support::starts::{self, Fifo, Lateness};
 use crate::support::versus::body;
-use crate::support::{EXE, Effort, bare, directory, now, sleep_until};
+use crate::support::{Effort, bare, directory, exe, now, sleep_until};
 use crate::takeover::kill_leader;
 
+/// Begins a table for [`timed`] and [`at_rest`].
+pub const HEAD: &str = "| | |\n|---|--:|";
 const PROBES_PER_S: usize = 20;
 /// Processor time a second. An index takes a whole core, and the probes up to a tenth.
 const REST_MS_MAX: f64 = 200.0;
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Statements for both databases. The jobs are due half a year from now.
-fn fill(count: usize, json: &str) -> Result<[String; 2]> {
+pub fn fill(count: usize, json: &str) -> Result<[String; 2]> {
     let (now, month) = (now().0, (jiff::Zoned::now().month() + 5) % 12 + 1);
     let text = SpecText::of(&crate::jobs::job(0))?.as_str().replace("number 0", "number ' || n || '");
     let text = text.replace("0 0 1 1", &format!("' || (n % 60) || ' ' || (n / 60 % 24) || ' 1 {month}"));
@@ -39,9 +41,9 @@ fn fill(count: usize, json: &str) -> Result<[String; 2]> {
 
 pub fn in_a_cluster(effort: Effort) -> Result<()> {
     for count in super::sizes(effort, 5_000_000)? {
-        println!("\n## {count} jobs in a cluster\n");
+        println!("\n## {count} jobs in a cluster\n\n{HEAD}");
         let flags = [("--max-jobs-mib", "1024".to_owned())];
-        let mut cluster = Cluster::prepare(EXE, 64, &flags)?;
+        let mut cluster = Cluster::prepare(exe(), 64, &flags)?;
         bare::runtime()?.block_on(migrate(&PostgresConfig::new(&cluster.postgres.url())))?;
         fill(count, "json")?.iter().try_for_each(|sql| cluster.database.execute(sql, &[]).map(drop))?;
         let leader = timed("first start", || cluster.start_all())?;
@@ -58,7 +60,7 @@ pub fn in_a_cluster(effort: Effort) -> Result<()> {
             ensure!(cluster.wait_ready()? == leader, "the snapshot has caused an election");
             Ok(())
         })?;
-        println!("peak of the leader: {:.0} MB", peak_bytes(cluster.controller(leader)?.pid()?)? / 1e6);
+        println!("| peak of the leader | {:.0} MB |", peak_bytes(cluster.controller(leader)?.pid()?)? / 1e6);
         at_rest(&new, count, "job")?;
         cluster.controllers.insert(4, new);
         probes.during("takeover", || kill_leader(&mut cluster).map(drop))?;
@@ -71,7 +73,7 @@ pub fn in_a_cluster(effort: Effort) -> Result<()> {
 
 pub fn on_one_server(effort: Effort) -> Result<()> {
     for count in super::sizes(effort, 10_000_000)? {
-        println!("\n## {count} jobs on one server\n");
+        println!("\n## {count} jobs on one server\n\n{HEAD}");
         let dir = directory()?;
         let (mut server, api) = one_server(dir.path(), &[("--max-jobs-mib", "2048".to_owned())])?;
         let file = server.dir.join("data/chrono-flow.sqlite");
@@ -94,7 +96,7 @@ pub fn on_one_server(effort: Effort) -> Result<()> {
                 Ok(snapshots(&server)?.iter().any(|name| !before.contains(name)))
             })
         })?;
-        println!("peak: {:.0} MB", peak_bytes(server.pid()?)? / 1e6);
+        println!("| peak | {:.0} MB |", peak_bytes(server.pid()?)? / 1e6);
         probes.print()?;
     }
     Ok(())
@@ -107,7 +109,7 @@ fn snapshots(server: &Process) -> Result<Vec<String>> {
 
 pub fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
     let began = Instant::now();
-    step().inspect(|_| println!("{name}: {:.1} s", began.elapsed().as_secs_f64()))
+    step().inspect(|_| println!("| {name} | {:.1} s |", began.elapsed().as_secs_f64()))
 }
 
 /// Waits until the process has built its indexes. The memory includes the program itself.
@@ -117,7 +119,7 @@ pub fn at_rest(process: &Process, count: usize, item: &str) -> Result<()> {
         cpu = per_second(3, || Ok([Cpu::of(pid)?.own_ms]))?;
         Ok(cpu[0] < REST_MS_MAX)
     })?;
-    println!("{:.0} bytes a {item}, {:.1} CPU-ms a second", resident_bytes(pid)? / count as f64, cpu[0]);
+    println!("| then at rest | {:.0} bytes a {item}, {:.1} CPU-ms a second |", resident_bytes(pid)? / count as f64, cpu[0]);
     Ok(())
 }
 
@@ -151,7 +153,7 @@ impl Probes {
         ensure!(starts.windows(2).all(is_next), "a fire is missing, or has run twice");
         for (name, from, to) in self.phases {
             let late = Lateness::of(&Vec::from_iter(starts.iter().copied().filter(|start| (from..to).contains(&start.instant))));
-            println!("late, {name}: p50 {:.1}, p99 {:.1}, at most {:.1} ms", late.p50, late.p99, late.max);
+            println!("| late, {name} | p50 {:.1}, p99 {:.1}, at most {:.1} ms |", late.p50, late.p99, late.max);
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::costs::timers::{JOB, batch, key};
 use crate::support::figures::peak_bytes;
 use crate::support::{Effort, directory};
 
-use super::millions::{at_rest, timed};
+use super::millions::{HEAD, at_rest, timed};
 
 const BATCH: usize = 1_000;
 const CLIENTS: usize = 4;
@@ -18,7 +18,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 pub fn run(effort: Effort) -> Result<()> {
     for count in super::sizes(effort, 10_000_000)? {
-        println!("\n## {count} timers with keys of {} bytes and no parameters, on one server (aim: 120 bytes)\n", key(0).len());
+        println!("\n## {count} timers with keys of {} bytes and no parameters, on one server (aim: 120 bytes)\n\n{HEAD}", key(0).len());
         let dir = directory()?;
         let (mut server, api) = one_server(dir.path(), &[])?;
         server.start()?;
@@ -26,7 +26,7 @@ pub fn run(effort: Effort) -> Result<()> {
         api.post("/jobs", JOB)?;
         timed("setting them", || fill(&api, count))?;
         at_rest(&server, count, "timer")?;
-        println!("peak: {:.0} MB", peak_bytes(server.pid()?)? / 1e6);
+        println!("| peak | {:.0} MB |", peak_bytes(server.pid()?)? / 1e6);
 
         server.bury();
         server.start()?;

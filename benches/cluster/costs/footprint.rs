@@ -1,0 +1,92 @@
+//! Compares idle clusters of this build and of the program in `CHRONO_FLOW_BENCH_PROGRAM`: processor time, memory, and memory for each job.
+
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+
+use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
+use crate::jobs::job;
+use crate::process::Process;
+use crate::scale::millions::fill;
+use crate::support::figures::{Cpu, guardian_of, print_ratio, print_ratio_head, proportional_bytes, resident_bytes};
+use crate::support::versus::{AIM_OF_COSTS, other_program};
+use crate::support::{Effort, exe};
+
+use super::rest::per_second;
+
+const FEW_JOBS: usize = 100;
+const MIB: f64 = 1024.0 * 1024.0;
+/// A server returns free memory every 30 seconds.
+const SETTLE: Duration = Duration::from_secs(35);
+
+/// Three controllers and two workers.
+struct Idle {
+    second_worker: Process,
+    cluster: Cluster,
+}
+
+impl Idle {
+    fn start(program: &str) -> Result<Idle> {
+        let mut cluster = Cluster::start_program(program, 4, ELECTION_TIMEOUT_MS, "info")?;
+        let second_worker = cluster.add_worker(2, 4)?;
+        cluster.wait_for_workers(2)?;
+        cluster.populate((0..FEW_JOBS).map(job))?;
+        Ok(Idle { second_worker, cluster })
+    }
+
+    fn workers(&self) -> [&Process; 2] {
+        [&self.cluster.worker, &self.second_worker]
+    }
+
+    fn of_nodes(&self, figure: fn(u32) -> Result<f64>) -> Result<f64> {
+        self.cluster.controllers.values().chain(self.workers()).map(|node| figure(node.pid()?)).sum()
+    }
+
+    fn with_guardians(&self, figure: fn(u32) -> Result<f64>) -> Result<f64> {
+        let of_guardians = self.workers().map(|worker| figure(guardian_of(worker.pid()?)?));
+        of_guardians.into_iter().chain([self.of_nodes(figure)]).sum()
+    }
+
+    fn cpu_ms(&self) -> Result<f64> {
+        self.with_guardians(|pid| Ok(Cpu::of(pid)?.own_ms))
+    }
+}
+
+pub fn run(effort: Effort) -> Result<()> {
+    let Some(other) = other_program() else { return Ok(()) };
+    println!("\n## Three controllers and two workers at rest, against the other program");
+    print_ratio_head();
+    compare(&Idle::start(exe())?, &Idle::start(&other)?, effort)?;
+    let count = effort.pick(1_000_000, 100_000);
+    let pairs = bytes_per_job(exe(), count)?.into_iter().zip(bytes_per_job(&other, count)?);
+    print_ratio(&format!("bytes of a controller for each of {count} jobs"), pairs, AIM_OF_COSTS);
+    Ok(())
+}
+
+fn compare(this: &Idle, other: &Idle, effort: Effort) -> Result<()> {
+    sleep(SETTLE);
+    let rounds = (0..effort.pick(9, 2)).map(|_| per_second(10, || Ok([this.cpu_ms()?, other.cpu_ms()?])).map(Into::into));
+    print_ratio("CPU-ms a second", rounds.collect::<Result<Vec<(f64, f64)>>>()?, AIM_OF_COSTS);
+    let mib = |bytes: fn(&Idle) -> Result<f64>| anyhow::Ok([(bytes(this)? / MIB, bytes(other)? / MIB)]);
+    print_ratio("resident MiB of the five", mib(|idle| idle.of_nodes(resident_bytes))?, "under 130 MiB");
+    print_ratio("the same with the guardians", mib(|idle| idle.with_guardians(resident_bytes))?, "");
+    print_ratio("the same, with shared pages counted once", mib(|idle| idle.with_guardians(proportional_bytes))?, "");
+    Ok(())
+}
+
+/// The figure of each controller, with the program itself. They are sorted, so that leader meets leader.
+fn bytes_per_job(program: &str, count: usize) -> Result<Vec<f64>> {
+    let mut cluster = Cluster::prepare(program, 4, &[("--max-jobs-mib", "1024".to_owned())])?;
+    let database = ["--database-url", &cluster.postgres.flag_url(), "--database-password-file", &cluster.postgres.password_file()];
+    let migrated = Command::new(program).arg("migrate").args(database).output()?;
+    ensure!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
+    fill(count, "json")?.iter().try_for_each(|sql| cluster.database.execute(sql, &[]).map(drop))?;
+    cluster.start_all()?;
+    sleep(2 * SETTLE);
+    let sizes = cluster.controllers.values().map(|controller| Ok(resident_bytes(controller.pid()?)? / count as f64));
+    let mut sizes: Vec<f64> = sizes.collect::<Result<_>>()?;
+    sizes.sort_by(f64::total_cmp);
+    Ok(sizes)
+}
