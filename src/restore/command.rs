@@ -61,9 +61,11 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
 
 fn about_unfinished(work: &Unfinished) -> String {
     match work {
-        Unfinished::Backfill { job, from, until } => format!(
-            "a backfill of `{job}` was open at the backup, and does not go on. Unless the original has finished it, start it again with \
-             --from {from} --until {until}"
+        Unfinished::Backfill { job, from, until, only, failed } => format!(
+            "a backfill of `{job}` was open at the backup, and does not go on. {failed} of its times had failed: see `job history`. Its \
+             rest is --from {from} --until {until} --only {}. This copy can't know which of those the original has run since, so check \
+             their work first, or they run twice",
+            json!(only).as_str().unwrap_or_default()
         ),
         Unfinished::Messages { target, count } => format!(
             "the target `{target}` had messages waiting at the backup ({count}). Failed and missed jobs are reported again, but \

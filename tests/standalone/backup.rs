@@ -51,10 +51,11 @@ fn a_restore_names_the_backfills_and_messages_that_it_drops() {
     };
     assert_eq!(warnings(), "");
 
-    admin.ok("job backfill report --from 7d --yes");
+    admin.ok("job backfill report --from 7d --only all --yes");
     admin.ok("job run fails");
     eventually("a message waits", || (server.api().get("/targets/ops").json()["waiting"] == 1).then_some(()));
     let said = warnings();
+    assert!(said.contains("0 of its times had failed") && said.contains("--only all"), "{said}");
     assert!(said.contains("a backfill of `report` was open") && said.contains("`ops` had messages waiting at the backup (1)"), "{said}");
 }
 

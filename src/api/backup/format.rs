@@ -4,8 +4,8 @@ use std::io::Read;
 
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::UnixMs;
 use chrono_flow_model::tables::{BATCH_ROWS_MAX, Batch, Cell, RUNS, TABLES};
+use chrono_flow_model::{Only, UnixMs};
 
 use super::frames::{BackupError, Chain, Frames, MAGIC};
 
@@ -33,8 +33,18 @@ pub struct Head {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Unfinished {
-    Backfill { job: String, from: UnixMs, until: UnixMs },
-    Messages { target: String, count: u32 },
+    /// `from` is the first time that had not had its turn.
+    Backfill {
+        job: String,
+        from: UnixMs,
+        until: UnixMs,
+        only: Only,
+        failed: u64,
+    },
+    Messages {
+        target: String,
+        count: u32,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

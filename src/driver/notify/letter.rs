@@ -132,7 +132,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
         return None;
     }
     if let Some(Remark::Timers(root, _)) = work.and_then(|work| work.remark.as_ref()) {
-        return Some(format!(" To run them again: chrono-flow timer repeat {root}"));
+        return Some(format!(" To run them again, except those that may have run: chrono-flow timer repeat {root}"));
     }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());

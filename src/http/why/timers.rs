@@ -36,7 +36,7 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
     if *undone > 0 {
         let noun = if *undone == 1 { "timer or delivery is" } else { "timers or deliveries are" };
         explanation.answer += &format!(" In all, {undone} {noun} not done.");
-        explanation.advice.push(format!("To repeat them all: `chrono-flow timer repeat {job}`."));
+        explanation.advice.push(format!("To repeat those that have failed or were missed: `chrono-flow timer repeat {job}`."));
     }
 }
 

@@ -223,7 +223,9 @@ fn a_time_between_the_backup_and_the_resume_is_told() {
     assert_listed_as_unknown(&site, "bill");
     assert_eq!(site.started("bill"), NEVER);
 
-    site.ask("mark-done", "bill", due, json!({"reason": "the original has run it"}), 202);
+    site.ask("mark-done", "bill", due, json!({"reason": "the original has run it"}), 409);
+    assert_eq!(site.started("pay"), NEVER, "the original may have run that step, too");
+    site.repeat("bill", due);
     site.hears("ops", &["bill recovery"]);
 }
 
@@ -415,4 +417,17 @@ fn unknown_work_keeps_its_alarm_through_a_second_loss() {
     site.ask("mark-done", "b/sum", began, json!({"reason": "summed by hand"}), 202);
     site.hears("team", &["b/sum recovery"]);
     site.ends("b/sum", began, "done marked_done");
+}
+
+#[test]
+fn no_mark_starts_a_step_that_the_original_may_have_run() {
+    let mut site = Site::new(FLOW);
+    site.set("other", "hold");
+    let due = site.fire("other");
+    site.wait_starts("other", 1);
+    site.restore();
+    site.hears("ops", &["other missed"]);
+    let refused = site.ask("mark-done", "other", due, json!({"reason": "the original has run it"}), 409);
+    assert_has(refused.to_string(), "may have run already");
+    assert_eq!(site.started("later"), NEVER);
 }

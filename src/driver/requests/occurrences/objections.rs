@@ -25,6 +25,11 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             "the history has no runs of the other steps for this time",
             "Repeat or backfill the whole flow",
         ),
+        Objection::StepsMayHaveRun => FlowError::new(
+            "history_unknown",
+            "a mark would start the later steps, and they may have run already",
+            "If their work is missing, repeat the whole flow. Otherwise the next success ends the alarm, or for a timer `timer dismiss`",
+        ),
         Objection::FlowUnknown => FlowError::new(
             "history_unknown",
             "the history does not say whether this manual run had later steps",

@@ -46,6 +46,8 @@ pub enum Objection {
     StepsUnknown,
     /// The record does not say whether this manual run had later steps.
     FlowUnknown,
+    /// A mark would start steps of an unknown flow.
+    StepsMayHaveRun,
     /// A step, and its parameter.
     ValueGone(String, String),
     /// A step has added this parameter after it left the steps of another folder.
@@ -133,6 +135,10 @@ impl Planner<'_> {
         let selections = action.select(&flow);
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
         let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
+            let starts_steps = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !jobs.contains(&step.job));
+            if starts_steps && root.result == OccurrenceResult::Unknown {
+                return Err(Objection::StepsMayHaveRun);
+            }
             self.check_values(&flow, &selections, past.as_ref(), jobs, values)?
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;

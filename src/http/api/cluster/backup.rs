@@ -67,7 +67,8 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
 
 fn unfinished(context: &Context) -> Vec<Unfinished> {
     let open = context.engine.backfills(None).into_iter().filter(|it| matches!(it.state, BackfillState::Running | BackfillState::Paused));
-    let backfills = open.map(|it| Unfinished::Backfill { job: it.job_name, from: it.from, until: it.until });
+    let backfills =
+        open.map(|it| Unfinished::Backfill { job: it.job_name, from: it.cursor, until: it.until, only: it.only, failed: it.failed });
     let behind = context.engine.notifications().targets.into_iter().filter(|(_, _, state)| state.waiting > 0);
     backfills.chain(behind.map(|(target, _, state)| Unfinished::Messages { target, count: state.waiting })).collect()
 }
