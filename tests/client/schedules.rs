@@ -63,7 +63,8 @@ fn a_schedule_of_aws_gets_a_warning_wherever_it_is_entered() {
     let changed = api.patch(&json!({"id": 1}), json!({"schedule": "0 0 7 ? * 6L"}));
     assert!(changed["warnings"][0].as_str().unwrap().contains("`0 0 7 * * FRIL`"), "{changed}");
     api.call("PUT", "/jobs/1", &[], Some(&changed.to_string())).expect(200);
-    assert_eq!(api.patch(&changed, json!({"schedule": "0 0 7 ? * FRIL"})).get("warnings"), None);
+    // On the last Friday of a month, an enabled job would get a warning that it loses this month's run.
+    assert_eq!(api.patch(&changed, json!({"schedule": "0 0 7 ? * FRIL", "is_enabled": false})).get("warnings"), None);
 }
 
 #[test]

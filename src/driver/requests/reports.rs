@@ -140,7 +140,8 @@ impl EngineHandle {
         let early_ms = open.zip(outcome.started_at).map(|(open, started_at)| open.start_at.since(started_at));
         let early_ms = early_ms.filter(|ms| *ms > self.inner.settings.skew_ms_max).unwrap_or(0);
         let lag_ms = early_ms.max(self.inner.volatile.clocks.worker_lag_ms(session));
-        outcome.started_at = outcome.started_at.map(|at| (at + early_ms).min(now));
+        let start_lag_ms = if open.is_some() { early_ms } else { lag_ms };
+        outcome.started_at = outcome.started_at.map(|at| (at + start_lag_ms).min(now));
         outcome.finished_at = (outcome.finished_at + lag_ms).min(now);
     }
 

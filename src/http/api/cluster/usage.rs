@@ -20,12 +20,14 @@ pub fn register(registry: &Registry) -> prometheus::Result<()> {
         counter.inc_by(user + system);
         registry.register(Box::new(counter))?;
     }
+    // One of them is the list itself.
+    let open_files = fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as f64 - 1.0);
     let gauges = [
         ("process_threads", "The threads of this process.", field(20)),
         ("process_start_time_seconds", "The start of this process, in Unix time.", seconds(22).map(start_time)),
         ("process_virtual_memory_bytes", "The address space of this process.", field(23)),
         ("process_resident_memory_bytes", "The resident memory of this process.", field(24).map(|pages| pages * page_size() as f64)),
-        ("process_open_fds", "The open files of this process.", fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as f64)),
+        ("process_open_fds", "The open files of this process.", open_files),
         ("process_max_fds", "The limit of its open files.", getrlimit(Resource::Nofile).current.map(|limit| limit as f64)),
     ];
     for (name, help, value) in gauges {
