@@ -106,6 +106,17 @@ fn a_move_tells_that_it_silences_the_job_and_breaks_its_hook() {
 }
 
 #[test]
+fn a_deletion_names_the_hook_that_it_breaks() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    create(&admin.shell, "a/job", "true");
+    create(&admin.shell, "a/other", "true");
+    apply(&admin, "", json!([{"hook": "a/push", "job": "a/job"}]));
+    assert!(!admin.shell.run(&words("job delete a/other")).err.contains("hook_broken"));
+    has(&admin.shell.run(&words("job delete a/job")).err, &["`a/push`", "[hook_broken]"]);
+}
+
+#[test]
 fn an_edit_names_the_open_run_whose_value_it_drops() {
     let teams = Teams::start();
     let admin = teams.admin();

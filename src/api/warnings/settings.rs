@@ -1,4 +1,4 @@
-//! The likely mistakes in grants and targets.
+//! The likely mistakes in grants, targets and hooks.
 
 use url::Url;
 
@@ -19,6 +19,12 @@ pub fn target_broken(target: Option<&str>, job: &str) -> Warning {
     let target = target.map_or("A target".to_owned(), |name| format!("The target `{name}`"));
     let text = format!("{target} starts the job `{job}`. Without a job of this name, its alarms reach nobody.");
     Code::TargetBroken.warn(text, "Change the `job` of the target. Its messages wait for a day.")
+}
+
+/// For a job that is deleted, or moves out of the reach of its hook.
+pub fn hook_broken(hook: &str) -> Warning {
+    let text = format!("The hook `{hook}` loses its job, and refuses all calls with 409. A sender may not try again.");
+    Code::HookBroken.warn(text, "Give it a job with `chrono-flow hook set HOOK --job JOB`, or delete it.")
 }
 
 pub fn of_target(target: &Target) -> Option<Warning> {

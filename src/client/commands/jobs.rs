@@ -21,7 +21,7 @@ use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::jobs::{Deleted, LastRun, Next};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
-use chrono_flow_api::warnings::settings::target_broken;
+use chrono_flow_api::warnings::settings::{hook_broken, target_broken};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
 use chrono_flow_model::{Cause, Deadline, DeadlineState, Edge, JobId, JobSpec, Need, OccurrenceResult, On, RunState, form};
@@ -33,7 +33,7 @@ use super::runs::occurrences::history;
 use super::runs::start::{self, Shows};
 use super::runs::timers;
 use super::runs::waiting::selects_nobody;
-use super::{schedules, targets};
+use super::{hooks, schedules, targets};
 
 const HEADING: &[&str] = &["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
 /// A table has these columns if one of its jobs has an occurrence.
@@ -410,6 +410,9 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool)
     let found = Found::look_up(api, job)?;
     for (target, job) in targets::starting(api, &[&found.job.spec.name]) {
         warn(&[target_broken(Some(&target), &job).to_string()]);
+    }
+    for hook in hooks::starting(api, found.job.id) {
+        warn(&[hook_broken(&hook).to_string()]);
     }
     if !is_sure && screen.can_ask() && !screen.ask(&format!("Delete {}?", found.shown())) {
         note("kept");

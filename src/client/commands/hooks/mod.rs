@@ -14,7 +14,13 @@ use chrono_flow_api::documents::kinds::{HOOK, Kind};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_model::hooks::{CallCount, Hook, HookInfo, HookKey};
-use chrono_flow_model::input;
+use chrono_flow_model::{JobId, input};
+
+/// The names of the hooks that start this job, as far as the caller may see them. An older server has none.
+pub fn starting(api: &Api, job: JobId) -> Vec<String> {
+    let all = api.get("/hooks").and_then(|list| list.read::<Vec<HookInfo>>()).unwrap_or_default();
+    all.into_iter().filter(|hook| hook.job_id == Some(job)).map(|hook| hook.name).collect()
+}
 
 pub fn run(api: &Api, screen: &Screen, command: HookCommand) -> Outcome {
     match command {

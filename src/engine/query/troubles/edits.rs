@@ -2,7 +2,7 @@
 //!
 //! The ledger may have either version, so a preview and the response to the change agree.
 
-use chrono_flow_api::warnings::settings::target_broken;
+use chrono_flow_api::warnings::settings::{hook_broken, target_broken};
 use chrono_flow_ledger::{Group, Ledger};
 use chrono_flow_model::hooks::StoredHook;
 use chrono_flow_model::settings::HOOK;
@@ -61,8 +61,5 @@ fn broken_hook(ledger: &Ledger, hook: &str, old: &Job, new_name: Option<&str>) -
         let other = |name: &str| ledger.job_named(name).map(|job| job.head().id).filter(|id| *id != old.id);
         stored.job(hook, name_of, |name| if own == Some(name) { Some(old.id) } else { other(name) })
     };
-    (job_if_named(Some(&old.spec.name)) == Some(old.id) && job_if_named(new_name).is_none()).then(|| {
-        let text = format!("The hook `{hook}` loses its job, and refuses all calls with 409. A sender may not try again.");
-        Code::HookBroken.warn(text, "Give it a job with `chrono-flow hook set HOOK --job JOB`, or delete it.").at("name")
-    })
+    (job_if_named(Some(&old.spec.name)) == Some(old.id) && job_if_named(new_name).is_none()).then(|| hook_broken(hook).at("name"))
 }
