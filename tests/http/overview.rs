@@ -88,6 +88,18 @@ fn a_failure_shows_its_last_line_unless_a_retry_follows() {
 }
 
 #[test]
+fn without_the_database_the_overview_says_that_it_cannot_count() {
+    let server = TestServer::start();
+    server.create("job", json!({}));
+    for is_away in [false, true] {
+        server.store.set_away(is_away);
+        let page = server.get("/ui/").text();
+        assert_eq!(page.contains("be counted while the database is unavailable"), is_away, "{page}");
+        assert_eq!(page.contains("<b>0</b> due"), !is_away, "{page}");
+    }
+}
+
+#[test]
 fn times_are_in_the_zone_of_the_browser_unless_the_reader_has_chosen_one() {
     let server = TestServer::start();
     server.create("job", json!({}));

@@ -177,15 +177,21 @@ impl<'a> Visit<'a> {
 
     /// The last 24 hours of each scope. Empty while the database is down.
     pub async fn last_days(&self, scopes: &[Scope]) -> Result<Vec<Day>, Problem> {
+        let (from, _) = last_day(self.context.now_to_show());
+        Ok(self.known_last_days(scopes).await?.unwrap_or_else(|| scopes.iter().map(|_| Day { from, steps: Vec::new() }).collect()))
+    }
+
+    /// Like `last_days`, but None while the database is unavailable.
+    pub async fn known_last_days(&self, scopes: &[Scope]) -> Result<Option<Vec<Day>>, Problem> {
         let (first, end) = last_day(self.context.now_to_show());
         let rows = match self.context.store.fates(scopes, first, end).await {
-            Err(StoreError::Unavailable(_)) => Vec::new(),
+            Err(StoreError::Unavailable(_)) => return Ok(None),
             rows => rows?,
         };
         let mut days: Vec<Day> = scopes.iter().map(|_| Day { from: first, steps: Vec::new() }).collect();
         for (place, step, fates) in rows {
             days[place].steps.push((step, fates.after_retries()));
         }
-        Ok(days)
+        Ok(Some(days))
     }
 }

@@ -20,7 +20,7 @@ use chrono_flow_model::fates::start_of;
 use chrono_flow_model::{JobId, Occurrence, Permit, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
-use chrono_flow_ui::pages::overview::{EARLIER_SHOWN, deadlines, runner};
+use chrono_flow_ui::pages::overview::{EARLIER_SHOWN, deadlines, render, runner};
 use chrono_flow_ui::pages::runs::attempts;
 use chrono_flow_ui::{self as ui, Overview, last_day};
 
@@ -64,14 +64,15 @@ async fn own_jobs(visit: &Visit<'_>) -> Result<Markup, Problem> {
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
-    let (mut attention, marks, mut days, flows) = futures::try_join!(
+    let (mut attention, marks, days, flows) = futures::try_join!(
         attention::find(visit),
         marks(visit),
-        visit.last_days(&[Scope::All]),
+        visit.known_last_days(&[Scope::All]),
         health::undone_flows(visit, EARLIER_SHOWN, |_| true)
     )?;
     attention.add_earlier(flows.iter().map(|flow| &flow.root).filter(|root| visit.job(root.job_id).is_some()).cloned());
-    let mut day = days.remove(0);
+    let has_counts = days.is_some();
+    let mut day = days.and_then(|mut days| days.pop()).unwrap_or_else(|| ui::Day { from: last_day(visit.now()).0, steps: Vec::new() });
     let flows = Vec::from_iter(flows.into_iter().filter(|flow| flow.looks_done).map(|flow| flow.root));
     flows.iter().for_each(|flow| recount(&mut day.steps, flow));
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
@@ -102,7 +103,7 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         cluster: &engine.cluster(),
         workers: &engine.workers(),
     };
-    Ok(ui::overview(&page, &visit.clock))
+    Ok(render(&page, has_counts, &visit.clock))
 }
 
 fn failed(flows: &[Occurrence]) -> Option<FailedFlows> {

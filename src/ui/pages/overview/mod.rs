@@ -72,6 +72,11 @@ impl Overview<'_> {
 }
 
 pub fn overview(page: &Overview, clock: &Clock) -> Markup {
+    render(page, true, clock)
+}
+
+/// `has_counts` is false if `page.day` is empty because the database is unavailable.
+pub fn render(page: &Overview, has_counts: bool, clock: &Clock) -> Markup {
     html! {
         main #main {
             @if page.has_jobs { (headline(page, clock)) } @else { (first_job()) }
@@ -89,7 +94,7 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
                     }
                     div { (deadlines::today(page.deadlines, clock)) (next_runs(page, clock)) }
                 }
-                (balance(page, clock))
+                (balance(page, has_counts, clock))
             }
             (health(page))
         }
@@ -131,13 +136,17 @@ fn next_runs(page: &Overview, clock: &Clock) -> Markup {
     }
 }
 
-fn balance(page: &Overview, clock: &Clock) -> Markup {
+fn balance(page: &Overview, has_counts: bool, clock: &Clock) -> Markup {
     html! {
         div data-live="balance" {
             h2 { "Scheduled runs of the last 24 hours " span { "without repeats and backfills" } }
-            p.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
+            @if has_counts {
+                p.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
+            } @else {
+                p.muted { "These runs can't be counted while the database is unavailable." }
+            }
             (super::flow::failures(page.failed_flows, "24 hours", clock))
-            (density(page.day, page.marks, clock))
+            @if has_counts { (density(page.day, page.marks, clock)) }
         }
     }
 }
