@@ -117,7 +117,8 @@ fn digest_in_words(TimerCount { count, new, keys }: &TimerCount) -> String {
     let named = Vec::from_iter(keys.iter().map(|key| quoted(key))).join(", ");
     let more = if *count > keys.len() as u64 { ", and more" } else { "" };
     let keys = if keys.is_empty() { String::new() } else { format!(" Keys: {named}{more}.") };
-    format!("Not done: {}, {new} of them new.{keys} The last problem: ", timers_in_words(*count))
+    // The ledger has one count for both, and work with an unknown result may be done.
+    format!("Not done, or result unknown: {}, {new} of them new.{keys} The last problem: ", timers_in_words(*count))
 }
 
 pub(super) fn timers_in_words(count: u64) -> String {

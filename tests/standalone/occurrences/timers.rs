@@ -190,7 +190,9 @@ fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     wait_until_ms(on_hold);
     site.admin.send("POST /cluster/resume", Value::Null, 200);
     site.patch("mail", json!({"is_enabled": true}));
-    assert_eq!(site.hears("ops", &["mail failure"])["occurrences"][0]["timers"]["count"], 3);
+    let told = site.hears("ops", &["mail failure"]);
+    assert_eq!(told["occurrences"][0]["timers"]["count"], 3);
+    assert_has(&told["text"], "Not done, or result unknown: 3 timers or deliveries");
     for key in ["early", "held"] {
         assert_eq!(ends(&site, "mail", key, "unknown")["parameters"]["WHO"], key);
     }
