@@ -55,13 +55,17 @@ fn the_metrics_of_the_process_agree_with_the_system() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_small_server_asks_for_no_huge_pages_and_forbids_its_commands_none() {
+fn the_heap_of_a_small_server_has_no_huge_pages_but_its_commands_may() {
     let place = Place::new();
     let server = place.start_with(&[], &[]);
     let pid = server.pid().as_raw_nonzero().to_string();
     let read = |pid: &str, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap();
     let maps = read(&pid, "smaps");
-    assert_eq!(maps.lines().find(|line| line.starts_with("VmFlags:") && line.contains(" hg")), None);
+    let values = |name: &'static str| maps.lines().filter_map(move |line| line.strip_prefix(name));
+    let huge = values("Size:").zip(values("VmFlags:")).filter(|(_, flags)| flags.contains(" hg"));
+    let huge_kib: u64 = huge.map(|(size, _)| size.trim_end_matches("kB").trim().parse::<u64>().unwrap()).sum();
+    // mimalloc maps its table before `main`, and asks for a huge page if one happens to fit at the random address.
+    assert!(huge_kib << 10 <= chrono_flow_platform::os::memory::RESERVED_BYTES, "{maps}");
     let switch = |pid: &str| read(pid, "status").lines().find(|line| line.starts_with("THP_enabled:")).map(str::to_owned);
     assert_eq!(switch(&pid), switch("self"));
 }
