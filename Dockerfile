@@ -1,6 +1,6 @@
 # One image for every role: docker build -t chrono-flow .
 #
-# It has the profile `dist` of Cargo.toml. --build-arg LTO=off --build-arg OPT_LEVEL=1 builds faster, but the program is slower.
+# It has the profile `dist` of Cargo.toml. --build-arg LTO=off builds faster, but the program is larger and slower.
 
 FROM rust:1.95-bookworm AS manifests
 WORKDIR /build
@@ -14,7 +14,7 @@ RUN find src -type f ! -name Cargo.toml -delete && find src -type d -empty -dele
 
 FROM rust:1.95-bookworm AS build
 ARG LTO=thin
-ARG OPT_LEVEL=3
+ARG OPT_LEVEL=s
 ENV CARGO_PROFILE_DIST_LTO=$LTO CARGO_PROFILE_DIST_OPT_LEVEL=$OPT_LEVEL
 WORKDIR /build
 
