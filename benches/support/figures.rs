@@ -17,7 +17,7 @@ pub fn percentile(sorted: &[f64], percent: f64) -> f64 {
 
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
-    percentile(&values, 50.0)
+    percentile(&values, 50.0).midpoint(values[values.len() / 2])
 }
 
 /// The range that holds the true median with 95 % confidence, by the sign test. The list must not be empty.
@@ -38,9 +38,14 @@ pub fn print_ratio(name: &str, rounds: impl IntoIterator<Item = (f64, f64)>, aim
     let (ours, theirs): (Vec<f64>, Vec<f64>) = rounds.into_iter().unzip();
     let ratios: Vec<f64> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
     let rounds = ratios.len();
+    println!("| {name} | {} | {} | {} | {rounds} | {aim} |", rounded(median(ours)), rounded(median(theirs)), with_range(ratios));
+}
+
+/// The median, and its range of confidence if there are enough rounds.
+pub fn with_range(ratios: Vec<f64>) -> String {
     let (lowest, highest) = median_range(ratios.clone());
-    let range = if rounds >= ROUNDS_FOR_RANGE { format!(" ({lowest:.2} to {highest:.2})") } else { String::new() };
-    println!("| {name} | {} | {} | {:.2}{range} | {rounds} | {aim} |", rounded(median(ours)), rounded(median(theirs)), median(ratios));
+    let range = if ratios.len() >= ROUNDS_FOR_RANGE { format!(" ({lowest:.2} to {highest:.2})") } else { String::new() };
+    format!("{:.2}{range}", median(ratios))
 }
 
 fn rounded(figure: f64) -> String {

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use chrono_flow::model::{Edge, FanOut, JobSpec, On, UnixMs};
 
-use super::figures::{median, median_range, percentile};
+use super::figures::{median, percentile, with_range};
 use super::starts::{Fifo, Lateness, Start, VARIABLE, command};
 use super::versus::Side;
 use super::{Effort, burst, directory, exe, now};
@@ -94,11 +94,9 @@ impl<S: Side> Bench<S> {
             plain.push(per_s(self.at_once(SHARDS, SHARDS, |_| {})?));
         }
         let ratios: Vec<f64> = shards.iter().zip(&plain).map(|(shards, plain)| shards / plain).collect();
-        let (lowest, highest) = median_range(ratios.clone());
         println!("\n## Shards: {SHARDS} runs, from their instant to the last start, medians of {pairs} pairs\n");
-        println!("| shards/s | plain runs/s | shards by plain | with 95 % confidence |\n|--:|--:|--:|--:|");
-        println!("| {:.0} | {:.0} | {:.2} | {lowest:.2} to {highest:.2} |", median(shards), median(plain), median(ratios));
-        println!("\naim: 0.9 or more");
+        println!("| shards/s | plain runs/s | shards by plain | aim |\n|--:|--:|--:|--:|");
+        println!("| {:.0} | {:.0} | {} | 0.9 or more |", median(shards), median(plain), with_range(ratios));
         Ok(())
     }
 }

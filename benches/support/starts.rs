@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use chrono_flow::model::{JobSpec, UnixMs};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
-use super::figures::{median, median_range, percentile};
+use super::figures::{median, percentile, with_range};
 use super::{bare, directory, now};
 
 /// The variable with the instant, for the commands.
@@ -52,8 +52,7 @@ pub fn compare(rate: usize, seconds: usize, rounds: usize, mut ours: impl FnMut(
         bare_rounds.push(Lateness::of(&bare_round(rate, seconds)?));
     }
     let ratios: Vec<f64> = ours_rounds.iter().zip(&bare_rounds).map(|(ours, bare)| ours.p99 / bare.p99).collect();
-    let (lowest, highest) = median_range(ratios.clone());
-    let ratio = format!("{:.2} ({lowest:.2}-{highest:.2})", median(ratios));
+    let ratio = with_range(ratios);
     for (name, rounds, ratio) in [("chrono-flow", &ours_rounds, &ratio), ("bare loop", &bare_rounds, &String::new())] {
         let of = |figure: fn(&Lateness) -> f64| median(rounds.iter().map(figure).collect());
         let (p50, p99, max) = (of(|round| round.p50), of(|round| round.p99), of(|round| round.max));
