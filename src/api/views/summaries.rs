@@ -92,6 +92,7 @@ summaries! {
         key: Option<String>,
         is_partial: bool,
         is_repaired: bool,
+        may_be_repaired: bool,
         parameters: BTreeMap<String, String>,
         started_at: Option<UnixMs>,
         finished_at: Option<UnixMs>,

@@ -196,6 +196,7 @@ impl EngineState {
         if ledger.restored().is_some() {
             let takes_workers = !is_standalone(members) || self.authority().is_ok();
             found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
+            found.extend(recorded::backfills::troubles(ledger, now));
         }
         found
     }

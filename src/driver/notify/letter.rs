@@ -8,6 +8,7 @@ use chrono_flow_engine::absence;
 use chrono_flow_ledger::{About, Ledger, Message, Remark};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
 use chrono_flow_model::trouble::some_names;
@@ -71,6 +72,9 @@ impl Letter {
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
+            let is_of_backup = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end < restored.backup_at);
+            let is_undone = self.occurrences.first().is_some_and(|work| work.result.is_undone());
+            self.text.extend((is_of_backup && is_undone).then(|| format!(" {MAY_BE_REPAIRED}")));
             self.text.extend(advice(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
@@ -152,7 +156,10 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             }
             None => format!("chrono-flow run repeat {}", run.id),
         };
-        return Some(format!(" Check its work. To run all of it again: {repair}"));
+        // The targets of the root and of other steps get the same advice.
+        let shared =
+            if ledger.is_step(run.job_id) { " One repair serves the whole flow, so see first whether it has had one." } else { "" };
+        return Some(format!(" Check its work.{shared} To run all of it again: {repair}"));
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {

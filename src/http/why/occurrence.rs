@@ -1,6 +1,7 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
 use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
 
@@ -20,6 +21,8 @@ pub fn explain_occurrence(facts: &Facts, explanation: &mut Explanation) {
     let mut told = facts.run().into_iter().chain(facts.backfilled());
     if let Some(own) = own.filter(|own| told.any(|run| Verdict::of_run(run).result != own.result || run.reason == Some(Reason::FlowLost))) {
         explanation.answer += &format!(" The result for this time is `{}`. {}", own.result.name(), own.text);
+    } else if own.is_some_and(|own| own.may_be_repaired) {
+        explanation.answer += &format!(" {MAY_BE_REPAIRED}");
     }
     advise(facts, explanation, run, own.map_or(of_run, Occurrence::verdict));
 }

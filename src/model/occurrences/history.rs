@@ -325,6 +325,7 @@ impl<'a> Line<'a> {
             key: self.runs.iter().find_map(|run| run.key.clone()),
             is_manual: false,
             is_partial: false,
+            may_be_repaired: false,
             is_repaired: own().any(|run| is_repair(run)),
             // A mark gets no values, but the try before it had them.
             parameters: own()

@@ -43,6 +43,8 @@ pub struct Occurrence {
     pub is_partial: bool,
     /// Whether a resume, a repeat, a backfill or a mark has given the result.
     pub is_repaired: bool,
+    /// Whether it was not done at the backup from which this server was restored. The original may have repaired it since.
+    pub may_be_repaired: bool,
     /// The parameters of the run that counts.
     pub parameters: BTreeMap<String, String>,
     /// When its first command started. After a repair: the first command of that.
@@ -123,6 +125,9 @@ impl TimerName {
     }
 }
 
+/// The words for [`Occurrence::may_be_repaired`].
+pub const MAY_BE_REPAIRED: &str = "This result is from a backup. Check whether the original has repaired it since.";
+
 impl Occurrence {
     pub fn verdict(&self) -> Verdict {
         Verdict { result: self.result, cause: self.cause, step: self.step.as_ref().map_or(0, |step| step.number) }
@@ -133,6 +138,7 @@ impl Occurrence {
         if let Some(step) = &mut self.step {
             *step = CauseStep { number: step.number, job_id: None, job_name: None, run_id: None };
             self.text = self.verdict().sentence(None);
+            self.text.extend(self.may_be_repaired.then(|| format!(" {MAY_BE_REPAIRED}")));
         }
     }
 }

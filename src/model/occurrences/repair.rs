@@ -53,7 +53,7 @@ pub struct RepeatTimers {
     /// Only those that were due before this time.
     #[serde(default)]
     pub until: Option<UnixMs>,
-    /// Also those whose result is unknown, as after a restore. They may then run twice. Otherwise they are in `refused`.
+    /// Also those whose result is unknown, or from a backup. They may then run twice. Otherwise they are in `refused`.
     #[serde(default)]
     pub unknown: bool,
     /// The value of `next` in the previous response.

@@ -11,8 +11,8 @@ use crate::secrets::StoredSecret;
 use crate::trouble::Finding;
 use crate::worker::Absence;
 use crate::{
-    AccessRule, Accounts, Announcements, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Permit, Policy, Revision,
-    RunId, SkipOrder, Target, Token, Trigger, UnixMs,
+    AccessRule, Accounts, Announcements, Backfill, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Permit, Policy,
+    Revision, RunId, SkipOrder, Target, Token, Trigger, UnixMs,
 };
 
 use super::definition::{AnySetting, Backup, Document, Right, Server, Setting, Users};
@@ -144,6 +144,8 @@ kinds! {
     MOVE: Move = "moved run", level: CALENDARS, backup: Backup::Whole, Server {}
     /// The runs that are open during a backup. It exists only for a short time.
     OPEN_RUNS: Vec<RunAtBackup> = "runs at backup", level: 2, backup: Backup::NotImported, Server {}
+    /// The backfills that were open at the last backup. The key is empty.
+    OPEN_BACKFILLS: Vec<Backfill> = "backfills at backup", level: 2, backup: Backup::Whole, Server {}
     /// The end of the oldest run whose message was still waiting at the last backup. The key is empty.
     UNTOLD_SINCE: UnixMs = "untold at backup", level: 2, backup: Backup::Whole, Server {}
     /// By target.

@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
-use super::site::{NEVER, Site, assert_has, subject};
-use crate::server::eventually;
+use super::site::{NEVER, Site, assert_has, past_days, subject};
+use crate::api::instant;
+use crate::server::{eventually, now_ms};
 use chrono_flow_test_support::inbox::Manner;
 
 #[test]
@@ -108,7 +109,54 @@ fn reminders_go_on_after_a_restore() {
     site.hears("ops", &["bill failure"]);
     site.restore();
     site.patch("bill", json!({"notify": {"remind_after_s": 1}}));
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "This is a reminder");
+    let text = &site.messages("ops", 1)[0]["data"]["text"];
+    ["This is a reminder", "is from a backup"].into_iter().for_each(|part| assert_has(text, part));
+}
+
+#[test]
+fn no_repair_doubles_in_silence_what_the_original_may_have_repaired() {
+    let mut site = Site::new("{name: bill}\n{name: pay, after: [bill]}\n{name: sync}");
+    ["bill", "sync"].into_iter().for_each(|job| site.set(job, "fail"));
+    site.admin.send(&format!("PUT {}/timers/a", site.path("sync")), json!({"at": instant(now_ms())}), 201);
+    let due = site.fire_to("bill", "failed");
+    eventually("the timer has failed", || site.history("sync").pop().filter(|it| it["result"] == "failed"));
+    site.restore();
+
+    assert_eq!(site.occurrence("bill", due)["may_be_repaired"], true);
+    assert_has(&site.why("bill", due)["answer"], "is from a backup");
+    assert_has(site.client().ok("job history bill"), "is from a backup");
+    assert_has(&site.ask_backfill("bill", &[due], json!({"only": "failed", "dry_run": true}), 200)["warnings"], "would run twice");
+    assert_has(site.ask("mark-done", "bill", due, json!({"reason": "the original has repaired it"}), 409), "may have run already");
+    site.has_metric("sync", "failures", 1);
+    for command in ["run repeat bill", "timer repeat sync"] {
+        let refused = site.client().command("", command).output().unwrap();
+        assert!(!refused.status.success());
+        assert_has(String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()), "--unknown");
+    }
+    assert_eq!(["bill", "pay", "sync"].map(|job| site.started(job).len()), [1, 0, 1]);
+
+    site.client().ok("run repeat bill --unknown");
+    site.wait_starts("bill", 2);
+    assert_eq!(site.ends("bill", due, "failed")["may_be_repaired"], false);
+}
+
+#[test]
+fn a_backfill_that_a_restore_ends_is_a_trouble_until_it_is_replaced() {
+    let mut site = Site::new("{name: bill}");
+    let days = past_days(&site, "bill", 6);
+    site.set("bill", "hold");
+    site.start_backfill("bill", &days, "missing");
+    site.wait_starts("bill", 1);
+    let trouble =
+        |site: &Site| site.admin.get("/cluster")["troubles"].as_array()?.iter().find(|it| it["code"] == "backfill_dropped").cloned();
+    site.restore();
+    site.restore();
+    site.clear("bill", "hold");
+
+    let dropped = trouble(&site).expect("a second restore keeps it");
+    let (_, advice) = dropped["action"].as_str().unwrap().split_once("chrono-flow ").unwrap();
+    site.client().ok(&format!("{advice} --yes --wait"));
+    assert_eq!((site.started("bill"), trouble(&site)), (days.to_vec(), None));
 }
 
 #[test]

@@ -198,9 +198,8 @@ fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     }
     ends(&site, "mail", "new", "done");
     assert_eq!([site.notes("mail"), waiting(&site, "mail")], [["new"], ["far"]]);
-    site.client().fails("timer repeat mail", "2 more can't be repeated");
-    ends(&site, "mail", "failed", "done");
-    assert_eq!(sorted(site.notes("mail")), ["failed", "new"], "the others may have run");
+    site.client().fails("timer repeat mail", "3 more can't be repeated");
+    assert_eq!(site.notes("mail"), ["new"], "the original may have run or repaired the others");
     site.client().ok("timer repeat mail --unknown");
     site.hears("ops", &["mail recovery"]);
     assert_eq!(sorted(site.notes("mail")), ["early", "failed", "held", "new"]);

@@ -44,7 +44,7 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
             }
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
-        RunCommand::Repeat { run, from, only, wait } => repair::repeat(api, screen, &run, from, only, wait),
+        RunCommand::Repeat { run, from, only, unknown, wait } => repair::repeat(api, screen, &run, from, only, unknown, wait),
         RunCommand::MarkDone { run, reason, values, wait } => repair::mark_done(api, screen, &run, reason, &values, wait),
         RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
         RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),

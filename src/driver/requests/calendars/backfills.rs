@@ -43,6 +43,10 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
     preview.warnings.extend(stranger.map(|at| {
         format!("The job ran at {at}, which is not an instant of today's schedule and calendar. Such runs don't count for `only`.")
     }));
+    let backup_at = ledger.restored().map(|it| it.backup_at).filter(|at| job.created_at <= *at);
+    preview.warnings.extend(backup_at.filter(|at| preview.instants.first().is_some_and(|first| first <= at)).map(|at| {
+        format!("The history is from a backup of {at}. Times that the original has repaired or backfilled since then would run twice.")
+    }));
     let left_out = first_left_out(&ledger, &job, from, until);
     preview.warnings.extend(left_out.map(|cause| format!("The calendar leaves out times of the schedule. The first: {cause}.")));
     Ok((job, preview))

@@ -11,7 +11,7 @@ use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX};
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_ledger::{About, Lane, Ledger};
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::settings::{OPEN_RUNS, UNTOLD_SINCE};
+use chrono_flow_model::settings::{OPEN_BACKFILLS, OPEN_RUNS, UNTOLD_SINCE};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{Step, TimerBatch, TimersWritten};
 
@@ -38,6 +38,7 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
     let earliest = if ledger.unknown_until().is_some() { UnixMs::MIN } else { now };
     let at = ledger.watermark().clamp(earliest, inner.settings.staged_up_to(now));
     note_untold(inner, &ledger).await?;
+    list_backfills(inner, &ledger, now).await?;
     list_open_runs(engine, ledger, at).await?;
     let asked = inner.shared.ledger();
     let recorded = async {
@@ -61,6 +62,14 @@ async fn note_untold(inner: &EngineState, ledger: &Ledger) -> Result<(), EngineE
     let since = runs.flatten().filter_map(|(run, _)| run.finished_at).chain(inherited).min();
     if since != noted {
         inner.keep(vec![inner.put(UNTOLD_SINCE, "", since.as_ref(), &Requester::default())?]).await?;
+    }
+    Ok(())
+}
+
+async fn list_backfills(inner: &EngineState, ledger: &Ledger, now: UnixMs) -> Result<(), EngineError> {
+    let open = Some(recorded::backfills::unfinished(ledger, now)).filter(|open| !open.is_empty());
+    if open != ledger.value(OPEN_BACKFILLS, "") {
+        inner.keep(vec![inner.put(OPEN_BACKFILLS, "", open.as_ref(), &Requester::default())?]).await?;
     }
     Ok(())
 }

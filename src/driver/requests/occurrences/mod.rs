@@ -149,6 +149,7 @@ impl OccurrencesApi for EngineHandle {
             cause: None,
             step: None,
             finished_at: None,
+            may_be_repaired: false,
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };

@@ -46,7 +46,7 @@ pub enum Objection {
     StepsUnknown,
     /// The record does not say whether this manual run had later steps.
     FlowUnknown,
-    /// A mark would start steps of an unknown flow.
+    /// A mark would start steps that a lost ledger, or the original of a backup, may have run.
     StepsMayHaveRun,
     /// A step, and its parameter.
     ValueGone(String, String),
@@ -136,7 +136,7 @@ impl Planner<'_> {
         let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
         let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
             let starts_steps = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !jobs.contains(&step.job));
-            if starts_steps && root.result == OccurrenceResult::Unknown {
+            if starts_steps && (root.result == OccurrenceResult::Unknown || root.may_be_repaired) {
                 return Err(Objection::StepsMayHaveRun);
             }
             self.check_values(&flow, &selections, past.as_ref(), jobs, values)?

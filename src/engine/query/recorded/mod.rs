@@ -1,6 +1,7 @@
 //! Chooses the settings that go into the database, and those that a new ledger gets from it (PROTOCOL A5, F8).
-//! `credentials` finds those that let somebody in. `open_runs` carries the runs that have not ended.
+//! `credentials` finds those that let somebody in. `open_runs` and `backfills` carry the work that has not ended.
 
+pub mod backfills;
 pub mod credentials;
 pub mod open_runs;
 

@@ -8,6 +8,7 @@ use crate::sent::BACK;
 use crate::time::Clock;
 use crate::widgets::{icon, listed, mark, plural, prose};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
+use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::{Job, JobFlow, JobId, JobStep, Occurrence, On, Overlap, RunId, Verdict};
 
@@ -208,6 +209,7 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             (line("Old value, unless a step writes it", &plan.reused))
             (line("Default, unless you give a value", &plan.defaulted))
         }
+        @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }
         @if !plan.undone_by.is_empty() {
             div.notice.skipped {
                 (icon("warning"))

@@ -20,9 +20,13 @@ use chrono_flow_model::{Cause, OccurrenceResult, Reason, RunId};
 /// The newest time of the schedule is sought among this many occurrences.
 const COMPARED_MAX: u32 = 100;
 
-pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, wait: bool) -> Outcome {
+pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, unknown: bool, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
     let id = look_up(api, screen, typed)?;
+    if !unknown && may_be_repaired(api, &id) {
+        let cause = "this result is from a backup, and the original may have repaired it since";
+        return Err(Failure::Failed(format!("{cause}. Check its work. To repeat it, add --unknown")));
+    }
     if let Some(flow) = waiting::read::<Flow>(api, &format!("/runs/{id}/flow")) {
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
     } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
@@ -34,6 +38,10 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, onl
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
     let mark = MarkDone { reason, values: read_pairs("--value", values)? };
     repair(api, screen, &look_up(api, screen, typed)?, "mark-done", json!(mark), wait)
+}
+
+fn may_be_repaired(api: &Api, id: &str) -> bool {
+    id.parse().ok().and_then(|id| waiting::occurrence(api, RunId(id))).is_some_and(|it| it.may_be_repaired)
 }
 
 /// A job means its last occurrence. The last run of a skipped step would be that of an earlier day.
