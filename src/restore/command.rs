@@ -21,6 +21,9 @@ use chrono_flow_platform::os::privacy;
 const ABOUT_TIMERS: &str = "timers that were deleted or replaced after the backup may be back, and later ones are missing. Its timers and \
     deliveries that are due before jobs run again don't start, and are listed as unknown. If the original has not run them: \
     chrono-flow timer repeat JOB --unknown";
+const ABOUT_HOOKS: &str = "deliveries that came after the backup are forgotten. If their senders repeat them, they run again";
+const ABOUT_CHANGES: &str = "All changes since the backup are lost: a job that was deleted or paused since then runs again, and \
+    CHRONO_FLOW_LAST_SUCCESS_AT goes back.";
 
 pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     privacy::begin();
@@ -32,6 +35,10 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     if backup.contents.timers > 0 {
         warn(&[ABOUT_TIMERS.to_owned()]);
     }
+    if !backup.credentials.hooks.is_empty() {
+        warn(&[ABOUT_HOOKS.to_owned()]);
+    }
+    warn(backup.pauses.warning().as_slice());
     warn(&Vec::from_iter(backup.head.unfinished.iter().map(about_unfinished)));
     if screen.is_json() {
         return screen.json(&as_json(command, &backup)).map(|()| 0);
@@ -50,6 +57,9 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
     })?;
     if command.data_dir.is_some() && !command.dry_run && !command.without_credentials && !backup.credentials.workers.is_empty() {
         screen.line("For its workers, it also needs --rpc-listen, at an address that they know.")?;
+    }
+    if !command.dry_run {
+        screen.line(ABOUT_CHANGES)?;
     }
     match (command.dry_run, command.resume) {
         (true, _) => {}

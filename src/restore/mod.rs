@@ -1,7 +1,7 @@
 //! Fills an empty data directory or database from a backup. It needs no server.
 //!
 //! - `command` talks to the user.
-//! - `verified` reads the file twice: first to check all of it, then to write it.
+//! - `verified` reads the file twice: first to check all of it, then to write it. `pauses` finds what is paused in it.
 //! - `destination` checks that the place is empty, and writes the secret.
 //!
 //! Invariants:
@@ -10,6 +10,7 @@
 
 pub mod command;
 mod destination;
+mod pauses;
 mod verified;
 
 pub use destination::Destination;

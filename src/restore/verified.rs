@@ -11,9 +11,10 @@ use chrono_flow_engine::query::credentials::{self, Credentials};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::SettingRow;
 use chrono_flow_store::seal::Keys;
-use chrono_flow_store::transfer::{Batch, Cell, RESTORED, RUNS, SETTINGS};
+use chrono_flow_store::transfer::{Batch, Cell, JOBS, RESTORED, RUNS, SETTINGS};
 
 use super::destination::Destination;
+use super::pauses::Pauses;
 
 const OUTPUT_LEFT_OUT: &str = "it was restored from a backup without output";
 
@@ -30,6 +31,7 @@ pub struct Verified {
     pub credentials: Credentials,
     /// The settings whose seal is not valid. The server leaves them out.
     pub unopened: Vec<String>,
+    pub(super) pauses: Pauses,
     /// They are sealed as a set. They fit into memory, because the ledger has them too.
     settings: Vec<SettingRow>,
 }
@@ -37,16 +39,28 @@ pub struct Verified {
 impl Verified {
     pub fn read(source: impl Read, progress: impl Fn(&Contents)) -> Result<Verified> {
         let (mut reader, mut contents, mut settings) = (Reader::open(source)?, Contents::default(), Vec::new());
+        let mut pauses = Pauses::default();
         while let Some(batch) = reader.next()? {
             contents.add(&batch);
             progress(&contents);
             if *batch.table == SETTINGS {
                 settings.extend(batch.rows.iter().map(|row| setting(row)));
+            } else if *batch.table == JOBS {
+                pauses.add_jobs(&batch.rows);
             }
         }
         let secret = ClusterSecret::from_file_bytes(&reader.head.secret, "the backup")?;
         let opened = Keys::new(secret.bytes(), secret.old()).open(&settings);
-        Ok(Verified { head: reader.head, contents, secret, credentials: credentials::list(&opened), unopened: opened.left_out, settings })
+        pauses.add_settings(&opened, reader.head.created_at);
+        Ok(Verified {
+            head: reader.head,
+            contents,
+            secret,
+            credentials: credentials::list(&opened),
+            unopened: opened.left_out,
+            pauses,
+            settings,
+        })
     }
 
     /// Reads the same backup again, and writes it into a destination that was checked.
