@@ -387,7 +387,7 @@ pub enum RunCommand {
         /// Repeat only this step.
         #[arg(long, value_name = "JOB", conflicts_with = "from")]
         only: Option<String>,
-        /// Also if its failure is from a backup. If the original has repaired it since, it runs twice.
+        /// Also if its result is unknown, or from a backup. It may then run twice.
         #[arg(long)]
         unknown: bool,
         /// Wait until the repeat ends, and show its output. Exit code: 0 if it succeeded and all work is done, otherwise 1.

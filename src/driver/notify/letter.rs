@@ -72,8 +72,9 @@ impl Letter {
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            let is_of_backup = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end < restored.backup_at);
-            let is_undone = self.occurrences.first().is_some_and(|work| work.result.is_undone());
+            let is_of_backup = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end <= restored.backup_at);
+            let is_undone =
+                self.occurrences.first().is_some_and(|work| work.result.is_undone()) && !ledger.is_repaired(run.job_id, run.scheduled_at);
             self.text.extend((is_of_backup && is_undone).then(|| format!(" {MAY_BE_REPAIRED}")));
             self.text.extend(advice(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
@@ -152,9 +153,9 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             }
             // Nobody knows whether it began a flow, so a repeat must say so.
             None if run.trigger == Trigger::Manual && run.flow.is_none() && ledger.children_of(run.job_id).next().is_some() => {
-                format!("chrono-flow run repeat {} --from {}", run.id, run.job_id)
+                format!("chrono-flow run repeat {} --from {} --unknown", run.id, run.job_id)
             }
-            None => format!("chrono-flow run repeat {}", run.id),
+            None => format!("chrono-flow run repeat {} --unknown", run.id),
         };
         // The targets of the root and of other steps get the same advice.
         let shared =

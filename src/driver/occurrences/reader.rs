@@ -8,7 +8,6 @@ use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::{self, Sought, Today};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
-use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::schedule::{Due, JobFires};
 use chrono_flow_model::{Date, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, TimerName, Trigger, UnixMs, Verdict};
 use chrono_flow_store::{RunFilter, StoreError};
@@ -139,14 +138,12 @@ impl<'a> Reader<'a> {
         let mut roots = BTreeMap::new();
         let backup_at = self.ledger.restored().map(|restored| restored.backup_at);
         for family in &mut families {
-            let is_of_backup = backup_at.is_some_and(|at| family.runs.iter().all(|run| run.finished_at.is_some_and(|end| end <= at)));
+            backup_at.into_iter().for_each(|at| family.doubt_up_to(at));
             let found_by = family.found_by();
             let mut dates = BTreeMap::new();
             for it in &mut family.occurrences {
                 let root = *roots.entry(it.job_id).or_insert_with(|| self.ledger.root_of(it.job_id));
                 it.date = *dates.entry((root, it.due_at, it.moved_from)).or_insert_with(|| self.date(it, found_by));
-                it.may_be_repaired = is_of_backup && it.result.is_undone();
-                it.text.extend(it.may_be_repaired.then(|| format!(" {MAY_BE_REPAIRED}")));
             }
         }
         Ok(families)

@@ -75,7 +75,11 @@ impl FlowError {
 
     #[doc(hidden)]
     pub fn no_flow() -> FlowError {
-        FlowError::new("no_flow", "this run belongs to no flow and no fan-out", "A manual run starts later steps only with `flow`")
+        FlowError::new(
+            "no_flow",
+            "this run belongs to no flow and no fan-out, or a restore has lost it",
+            "A manual run starts later steps only with `flow`",
+        )
     }
 
     #[doc(hidden)]

@@ -144,7 +144,7 @@ kinds! {
     MOVE: Move = "moved run", level: CALENDARS, backup: Backup::Whole, Server {}
     /// The runs that are open during a backup. It exists only for a short time.
     OPEN_RUNS: Vec<RunAtBackup> = "runs at backup", level: 2, backup: Backup::NotImported, Server {}
-    /// The backfills that were open at the last backup. The key is empty.
+    /// The backfills that were open at the last backup. The key is empty. A new field of theirs needs a default.
     OPEN_BACKFILLS: Vec<Backfill> = "backfills at backup", level: 2, backup: Backup::Whole, Server {}
     /// The end of the oldest run whose message was still waiting at the last backup. The key is empty.
     UNTOLD_SINCE: UnixMs = "untold at backup", level: 2, backup: Backup::Whole, Server {}

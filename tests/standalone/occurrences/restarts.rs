@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has, past_days, subject};
 use crate::api::instant;
-use crate::server::{eventually, now_ms};
+use crate::server::{eventually, now_ms, wait_until_ms};
 use chrono_flow_test_support::inbox::Manner;
 
 #[test]
@@ -137,7 +137,22 @@ fn no_repair_doubles_in_silence_what_the_original_may_have_repaired() {
 
     site.client().ok("run repeat bill --unknown");
     site.wait_starts("bill", 2);
-    assert_eq!(site.ends("bill", due, "failed")["may_be_repaired"], false);
+}
+
+#[test]
+fn each_branch_stays_in_doubt_until_it_has_run_after_the_restore() {
+    let mut site = Site::new("{name: bill}\n{name: pay, after: [bill]}\n{name: mail, after: [bill]}\n{name: log, after: [bill]}");
+    ["pay", "mail"].into_iter().for_each(|job| site.set(job, "fail"));
+    let due = site.fire_to("bill", "failed");
+    site.restore();
+    // The time of a backup can be ahead by the look-ahead.
+    wait_until_ms(now_ms() + 2_000);
+    site.client().fails("run repeat log", "--unknown");
+    for (step, expected) in [("pay", [true, false, true]), ("mail", [false; 3])] {
+        site.client().ok(&format!("run repeat bill --only {step} --unknown"));
+        site.wait_starts(step, 2);
+        assert_eq!(["bill", "pay", "mail"].map(|job| site.ends(job, due, "failed")["may_be_repaired"] == true), expected);
+    }
 }
 
 #[test]
@@ -178,4 +193,14 @@ fn a_failure_whose_message_waits_at_the_backup_is_told_by_the_restored_server() 
     site.clear("told", "fail");
     site.run_to("told", "done");
     site.hears("ops", &["told recovery"]);
+}
+
+#[test]
+fn a_restore_names_the_pauses_that_it_brings_back() {
+    let site = Site::new("{name: shop/bill}\n{name: open/sync}\n{name: mail, is_enabled: false}");
+    ["shop", "open"].into_iter().for_each(|folder| site.pause(folder));
+    site.unpause("open");
+    site.client().ok("worker drain standalone");
+    site.client().ok("backup file");
+    assert_has(site.client().ok("restore file --dry-run 2>&1"), "since the backup: job `mail`, worker `standalone`, folder `shop`\n");
 }

@@ -263,7 +263,8 @@ fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
     assert_eq!(site.ask_backfill("b/sync", &[due], json!({"only": "missing"}), 409)["code"], "history_unknown");
     site.backfill("b/sync", &[due, due + 1_000], "all");
     site.hears("ops", &["b/sync recovery"]);
-    site.client().ok("run repeat a/bill --wait");
+    site.client().fails("run repeat a/bill", "--unknown");
+    site.client().ok("run repeat a/bill --unknown --wait");
     site.hears("ops", &["a/bill recovery"]);
     assert_eq!(site.done("a/pay"), [due]);
 }
@@ -361,7 +362,7 @@ fn fires_of_the_outage_that_a_calendar_moves_or_a_user_skips_keep_that_fate() {
 
     site.hears("team", &["pay missed"]);
     assert_eq!(site.ends("pay", due, "unknown")["moved_from"], instant(due + DAY_MS));
-    site.client().ok("run repeat pay --wait");
+    site.client().ok("run repeat pay --unknown --wait");
     assert_eq!(site.notes("pay"), [tomorrow]);
 }
 
@@ -384,7 +385,7 @@ fn a_manual_fan_out_that_is_lost_between_two_parts_is_told() {
 
     site.hears("ops", &["sum missed"]);
     assert_eq!(site.ends("sum", due, "unknown")["is_manual"], true);
-    site.client().ok("run repeat sum --wait");
+    site.client().ok("run repeat sum --unknown --wait");
     site.hears("ops", &["sum recovery"]);
     assert_eq!(site.notes("sum.1"), ["ann"]);
 }

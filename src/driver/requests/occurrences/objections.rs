@@ -22,13 +22,13 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
             "history_unknown",
-            "the history has no runs of the other steps for this time",
-            "Repeat or backfill the whole flow",
+            "the history lacks the runs of some steps for this time",
+            "They may have run. Only if their work is missing, repeat or backfill the whole flow",
         ),
         Objection::StepsMayHaveRun => FlowError::new(
             "history_unknown",
             "a mark would start the later steps, and they may have run already",
-            "If their work is missing, repeat the whole flow. Otherwise the next success ends the alarm, or for a timer `timer dismiss`",
+            "If their work is missing, repeat the whole flow. Otherwise mark them first, or wait for the next success, or `timer dismiss`",
         ),
         Objection::FlowUnknown => FlowError::new(
             "history_unknown",

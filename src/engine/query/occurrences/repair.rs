@@ -133,12 +133,14 @@ impl Planner<'_> {
             flow.members.iter().try_for_each(|step| self.check_old_edges(&flow, step))?;
         }
         let selections = action.select(&flow);
-        let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
-        let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
+        if let RepairAction::MarkDone { jobs, .. } = &action {
             let starts_steps = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !jobs.contains(&step.job));
             if starts_steps && (root.result == OccurrenceResult::Unknown || root.may_be_repaired) {
                 return Err(Objection::StepsMayHaveRun);
             }
+        }
+        let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
+        let defaulted = if let RepairAction::MarkDone { jobs, values, .. } = &action {
             self.check_values(&flow, &selections, past.as_ref(), jobs, values)?
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;

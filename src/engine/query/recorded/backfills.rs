@@ -17,7 +17,10 @@ pub fn unfinished(ledger: &Ledger, now: UnixMs) -> Vec<Backfill> {
 fn dropped(ledger: &Ledger, now: UnixMs) -> Vec<Backfill> {
     let recent = ledger.restored().filter(|it| it.resumed_after.is_none_or(|after| now.since(after) < MISSING_SHOWN_MS));
     let Some(restored) = recent else { return Vec::new() };
-    let is_replaced = |old: &Backfill| ledger.backfills().any(|it| it.job_id == old.job_id && it.from < old.until && old.from < it.until);
+    let is_replaced = |old: &Backfill| {
+        let rest_from = if old.cursor < old.until { old.cursor } else { old.from };
+        ledger.backfills().any(|it| it.job_id == old.job_id && it.from < old.until && rest_from < it.until)
+    };
     let mut listed = ledger.value(OPEN_BACKFILLS, "").unwrap_or_default();
     listed.retain(|it| it.created_at <= restored.backup_at && ledger.has_job(it.job_id) && !is_replaced(it));
     listed
@@ -33,7 +36,7 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Trouble> {
             .means(&format!("At the backup, {succeeded} of its {total} times had succeeded, and {failed} had failed."))
             .concerns("the restore has ended a backfill", [name.into()]);
         Some(if cursor < until {
-            found.advise_command("See the job's history, and leave out the times that the original has run since. Its rest was", &rest)
+            found.advise_command("The original may have run its rest, so check that work first. To run all of it", &rest)
         } else {
             found.advise_command("All its times had begun. See their results", &format!("job history {job_id}"))
         })

@@ -23,11 +23,14 @@ const COMPARED_MAX: u32 = 100;
 pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, unknown: bool, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
     let id = look_up(api, screen, typed)?;
-    if !unknown && may_be_repaired(api, &id) {
-        let cause = "this result is from a backup, and the original may have repaired it since";
-        return Err(Failure::Failed(format!("{cause}. Check its work. To repeat it, add --unknown")));
+    let flow = waiting::read::<Flow>(api, &format!("/runs/{id}/flow"));
+    let root = flow.iter().flat_map(|flow| &flow.steps).find_map(|step| step.run.as_ref()).map(|member| member.run.id);
+    let may_be_done = |it: OccurrenceSummary| it.may_be_repaired || it.result == OccurrenceResult::Unknown;
+    if !unknown && root.or(id.parse().ok().map(RunId)).and_then(|run| waiting::occurrence(api, run)).is_some_and(may_be_done) {
+        let cause = "this work may be done, because its result is unknown or from a backup";
+        return Err(Failure::Failed(format!("{cause}. Check it. To repeat it, add --unknown")));
     }
-    if let Some(flow) = waiting::read::<Flow>(api, &format!("/runs/{id}/flow")) {
+    if let Some(flow) = flow {
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
     } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
         warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
@@ -38,10 +41,6 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, onl
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
     let mark = MarkDone { reason, values: read_pairs("--value", values)? };
     repair(api, screen, &look_up(api, screen, typed)?, "mark-done", json!(mark), wait)
-}
-
-fn may_be_repaired(api: &Api, id: &str) -> bool {
-    id.parse().ok().and_then(|id| waiting::occurrence(api, RunId(id))).is_some_and(|it| it.may_be_repaired)
 }
 
 /// A job means its last occurrence. The last run of a skipped step would be that of an earlier day.
