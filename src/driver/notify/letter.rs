@@ -71,11 +71,14 @@ impl Letter {
     /// Adds what depends on the target. A check of Healthchecks stands for all jobs that name it, and an incident of PagerDuty for one job.
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
+        let is_of_backup = |run: &Run| {
+            let is_old = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end <= restored.backup_at);
+            is_old && !ledger.is_repaired(run.job_id, run.scheduled_at)
+        };
+        if !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup) {
+            self.text += &format!(" {MAY_BE_REPAIRED}");
+        }
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            let is_of_backup = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end <= restored.backup_at);
-            let is_undone =
-                self.occurrences.first().is_some_and(|work| work.result.is_undone()) && !ledger.is_repaired(run.job_id, run.scheduled_at);
-            self.text.extend((is_of_backup && is_undone).then(|| format!(" {MAY_BE_REPAIRED}")));
             self.text.extend(advice(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }

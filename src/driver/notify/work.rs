@@ -139,7 +139,7 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
     };
     let named = Vec::from_iter(not_done.iter().map(name)).join(", ");
     match remark {
-        Some(Remark::Left(left)) if !left.is_empty() => format!(" Still not done: {named}."),
+        Some(Remark::Left(left)) if !left.is_empty() => format!(" Still not done, or unknown: {named}."),
         Some(Remark::Overtaken) => " A later time is done, so no recovery will follow.".into(),
         Some(Remark::Backfill { count, times }) => {
             let more = if *count > times.len() as u64 { ", and more" } else { "" };

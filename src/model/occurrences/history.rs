@@ -11,7 +11,7 @@ use crate::{JobId, JobStep, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use super::occurrence::{CauseStep, MAY_BE_REPAIRED, Occurrence, StepResult};
 use crate::runs::cause::Cause;
-use crate::runs::verdict::{Concern, OccurrenceResult, Verdict};
+use crate::runs::verdict::{OccurrenceResult, Verdict};
 
 /// The edges between today's jobs. They stand in where a root has no flow on record.
 pub trait Edges {
@@ -37,7 +37,7 @@ impl Family {
         let mut has_doubt = false;
         for it in self.occurrences.iter_mut().rev() {
             let is_old = || self.runs.iter().any(|run| run.id == it.run_id && run.finished_at.is_some_and(|end| end <= backup_at));
-            let is_undone = it.result.is_undone() || it.key.is_some() && it.verdict().concern() == Concern::GaveWay;
+            let is_undone = it.result.is_undone() || it.result == OccurrenceResult::Excused && it.verdict().has_work_left();
             it.may_be_repaired = is_undone && if it.step.is_some() { has_doubt } else { is_old() };
             has_doubt |= it.may_be_repaired;
             it.text.extend(it.may_be_repaired.then(|| format!(" {MAY_BE_REPAIRED}")));

@@ -14,7 +14,7 @@ pub fn runs_link(id: RunId) -> String {
 }
 
 /// The button that starts a backfill.
-pub fn start(job: JobId, asked: &BackfillRequest, class: &str, label: &str) -> Markup {
+pub fn start(job: JobId, asked: &BackfillRequest, is_previewed: bool, label: &str) -> Markup {
     html! {
         form method="post" action="/ui/do" {
             input type="hidden" name="job" value=(job);
@@ -22,7 +22,8 @@ pub fn start(job: JobId, asked: &BackfillRequest, class: &str, label: &str) -> M
             input type="hidden" name="until" value=(asked.until);
             input type="hidden" name="only" value=(ONLY[asked.only as usize].0);
             input type="hidden" name="parallel_max" value=(asked.parallel_max);
-            button name="do" value="backfill" class=(class) { (icon("run")) (label) }
+            @if is_previewed { input type="hidden" name="sure" value="yes"; }
+            button.primary[is_previewed] name="do" value="backfill" { (icon("run")) (label) }
         }
     }
 }
@@ -30,10 +31,13 @@ pub fn start(job: JobId, asked: &BackfillRequest, class: &str, label: &str) -> M
 /// One missing run starts with one click. Anything more leads to the preview.
 pub fn offer(job: JobId, from: UnixMs, until: UnixMs, only: Only) -> Markup {
     if only == Only::Missing && until <= from.plus_secs(1) {
-        return start(job, &BackfillRequest { from, until, only, parallel_max: 1, dry_run: false }, "", "Backfill this run");
+        return start(job, &BackfillRequest { from, until, only, parallel_max: 1, dry_run: false }, false, "Backfill this run");
     }
-    let address = format!("/ui/jobs/{job}/backfill?from={from}&until={until}&only={}", ONLY[only as usize].0);
-    html! { a.button data-needs="operator" href=(address) { "Backfill…" } }
+    html! { a.button data-needs="operator" href=(preview_link(job, from, until, only)) { "Backfill…" } }
+}
+
+pub fn preview_link(job: JobId, from: UnixMs, until: UnixMs, only: Only) -> String {
+    format!("/ui/jobs/{job}/backfill?from={from}&until={until}&only={}", ONLY[only as usize].0)
 }
 
 /// Shows nothing until there is one.

@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
-use super::site::{NEVER, Site, assert_has, past_days, subject};
+use super::site::{FLAGS, NEVER, Site, assert_has, past_days, subject};
 use crate::api::instant;
+use crate::caller::Caller;
 use crate::server::{eventually, now_ms, wait_until_ms};
 use chrono_flow_test_support::inbox::Manner;
 
@@ -203,4 +204,46 @@ fn a_restore_names_the_pauses_that_it_brings_back() {
     site.client().ok("worker drain standalone");
     site.client().ok("backup file");
     assert_has(site.client().ok("restore file --dry-run 2>&1"), "since the backup: job `mail`, worker `standalone`, folder `shop`\n");
+}
+
+#[test]
+fn a_time_that_a_pause_has_skipped_before_the_backup_may_be_repaired_too() {
+    let mut site = Site::new("{name: shop/bill}");
+    site.pause("shop");
+    let due = site.fire_to("shop/bill", "excused");
+    site.unpause("shop");
+    site.restore();
+    site.client().fails(&format!("run repeat {}", site.run_id("shop/bill", due)), "--unknown");
+
+    let click = format!("do=backfill&job={}&from={}&until={}&only=missing", site.job("shop/bill")["id"], instant(due), instant(due + 1));
+    let origin = format!("http://{}", site.server.address());
+    let headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Origin", &origin)];
+    for (form, backfills) in [(click.clone(), 0), (click + "&sure=yes", 1)] {
+        assert!(site.admin.0.form("/ui/do", &headers, &form).status < 400);
+        assert_eq!(site.list("/backfills").len(), backfills);
+    }
+}
+
+#[test]
+fn no_repeat_starts_beside_a_step_that_has_outlived_its_flow() {
+    let mut site = Site::new("{name: bill}\n{name: pay, after: [bill]}");
+    let start_keeping_runs = |site: &mut Site| {
+        site.server = site.place.start_with(&[FLAGS, &["--keep-runs-s", "60"]].concat(), &[]);
+        site.admin = Caller::admin(&site.server);
+    };
+    site.server.stop();
+    start_keeping_runs(&mut site);
+    site.set("pay", "hold");
+    let due = site.fire("bill");
+    site.wait_starts("pay", 1);
+    site.client().ok("backup file");
+    site.server.kill();
+    std::fs::remove_dir_all(site.place.path("data/raft")).unwrap();
+    start_keeping_runs(&mut site);
+
+    eventually("the step is back", || site.list("/runs?state=running").pop());
+    assert_eq!(site.ask("repeat", "bill", due, json!({}), 409)["code"], "occurrence_open");
+    site.clear("pay", "hold");
+    site.ends("pay", due, "done");
+    site.repeat("bill", due);
 }

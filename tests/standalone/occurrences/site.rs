@@ -19,7 +19,7 @@ use crate::server::{Place, Server, eventually, now_ms, wait_until_ms};
 pub const DAY_MS: i64 = 86_400_000;
 pub const NEVER: [i64; 0] = [];
 
-const FLAGS: &[&str] = &["--private-targets", "--lookahead-ms", "200", "--rpc-listen", "127.0.0.1:0"];
+pub const FLAGS: &[&str] = &["--private-targets", "--lookahead-ms", "200", "--rpc-listen", "127.0.0.1:0"];
 
 const COMMAND: &str = r#"
 name=work/$CHRONO_FLOW_JOB_NAME${CHRONO_FLOW_SHARD:+.$CHRONO_FLOW_SHARD}

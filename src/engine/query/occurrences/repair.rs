@@ -79,7 +79,7 @@ pub struct Planner<'a> {
 impl Planner<'_> {
     pub fn plan(&self, run: &Run, asked: RepairRequest, request: Request, author: &str) -> Result<RepairPlan, Objection> {
         let root = self.root;
-        if root.result == OccurrenceResult::Open {
+        if root.result == OccurrenceResult::Open || self.has_outliving_step() {
             return Err(Objection::Open);
         } else if let Some(count) = run.skipped_count {
             return Err(Objection::SeveralTimes(count));
@@ -188,6 +188,12 @@ impl Planner<'_> {
                 request_keys: super::request_keys::kept(self.ledger, &self.family.runs),
             }),
         })
+    }
+
+    /// Whether a worker still runs a step for this time, whose flow was lost (PROTOCOL C7).
+    fn has_outliving_step(&self) -> bool {
+        let mut open = self.ledger.later_steps(self.root.job_id).into_iter().flat_map(|step| self.ledger.open_runs_of(step));
+        open.any(|run| run.scheduled_at == self.root.due_at && self.ledger.is_adopted(run.id))
     }
 
     /// Whether only a backup or a worker has told of a manual run. Neither knows whether it began a flow (PROTOCOL A6, C7).

@@ -15,7 +15,7 @@ use crate::message::{json, query};
 use crate::pages::visit::Visit;
 use chrono_flow_model::{BackfillAction, BackfillRequest, JobId, RunId};
 use chrono_flow_ui::Clock;
-use chrono_flow_ui::pages::backfills::runs_link;
+use chrono_flow_ui::pages::backfills::{preview_link, runs_link};
 use chrono_flow_ui::pages::job::{BackfillPage, backfill};
 
 pub const FIELDS: [&str; 4] = ["from", "until", "only", "parallel_max"];
@@ -53,9 +53,15 @@ fn asked([from, until, only, parallel_max]: [&str; 4], clock: &Clock) -> Result<
     json::read(fields, &clock.present())
 }
 
-/// Starts a backfill, and leads to its runs.
+/// Starts a backfill, and leads to its runs. One click on work that may be repaired leads to the preview, which warns.
 pub async fn start(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     let (context, asked) = (visit.context, asked(FIELDS.map(|name| form.text(name)), &visit.clock)?);
+    if form.get("sure").is_none() {
+        let families = context.engine.families_at(&[(job, asked.from)]).await.unwrap_or_default();
+        if families.iter().filter_map(|family| family.of(job)).any(|it| it.may_be_repaired) {
+            return Ok(reply::redirect(&preview_link(job, asked.from, asked.until, asked.only)));
+        }
+    }
     Ok(reply::redirect(&runs_link(context.engine.start_backfill(job, asked, context.caller.requester(None)).await?.id)))
 }
 

@@ -13,6 +13,7 @@ use crate::pages::jobs::health;
 use crate::pages::visit::Visit;
 use chrono_flow_model::occurrences::health::Undone;
 use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::output::last_line;
 use chrono_flow_model::{Job, JobHealth, JobId, Occurrence, OccurrenceResult, Permit, Run, RunState, Trigger, UnixMs, Verdict};
@@ -117,7 +118,8 @@ async fn describe(visit: &Visit<'_>, troubled: &Troubled<'_>, families: &[Family
         None => history::run(&visit.context.store, &visit.context.engine, culprit).await.ok().flatten(),
     };
     let own = culprit.as_ref().filter(|run| run.job_id == job.id && Verdict::of_run(run) == newest.verdict);
-    let text = own.map_or_else(|| newest.verdict.sentence(step.and_then(|step| step.job_name.as_deref())), ending::sentence);
+    let mut text = own.map_or_else(|| newest.verdict.sentence(step.and_then(|step| step.job_name.as_deref())), ending::sentence);
+    text.extend(occurrence.filter(|it| it.may_be_repaired).map(|_| format!(" {MAY_BE_REPAIRED}")));
     Concern {
         verdict: Some(occurrence.map(Occurrence::verdict).filter(|it| *it == Verdict::OPEN).unwrap_or(newest.verdict)),
         text: match health.timers() {

@@ -62,7 +62,7 @@ fn preview(job: &Job, asked: &BackfillRequest, found: &BackfillPreview, clock: &
             @if let Some(last) = found.last.filter(|_| more > 0) { p.muted { "And " (number(more as i64)) " more, up to " (clock.with_day(last)) "." } }
             @for warning in &found.warnings { div.notice.skipped { (icon("skipped")) p { (with_local_times(warning, clock)) } } }
             @if found.total > 0 {
-                div.first { (start(job.id, &BackfillRequest { from: found.from, until: found.until, ..*asked }, "primary", &format!("Start {}", runs(found.total)))) }
+                div.first { (start(job.id, &BackfillRequest { from: found.from, until: found.until, ..*asked }, true, &format!("Start {}", runs(found.total)))) }
             }
         }
     }
