@@ -228,6 +228,7 @@ impl Reader<'_> {
             self.doubt_beginning(unread_until);
         }
         let result = self.copy(follows, entries).await;
+        self.transcript.end_reading();
         self.unread_since = wall_now();
         result
     }

@@ -52,10 +52,18 @@ impl Files {
         let reached = self.ahead.extract_if(.., |file_ns| *file_ns <= at_ns).count();
         self.unmet.remove(&at_ns) || reached > 0
     }
+
+    /// Whether a file has begun before this entry, and without an entry of its own.
+    fn pass(&mut self, at_ns: i64) -> bool {
+        self.ahead.extract_if(.., |file_ns| *file_ns < at_ns).count() > 0
+    }
 }
 
 pub struct Transcript {
     files: Files,
+    /// The latest entry while a file is ahead. A kubelet joins the open line of one file to the first line of the next, under the
+    /// older time. Only the following entry shows that, and the mark belongs before such a line.
+    held: Option<Entry>,
     position: Position,
     beginning: Beginning,
     /// The text that ends a whole log, until it has come.
@@ -76,6 +84,7 @@ impl Transcript {
         let surplus = stored_bytes.saturating_sub(position.bytes);
         let mut transcript = Transcript {
             files: Files::default(),
+            held: None,
             position,
             beginning,
             last_line: None,
@@ -134,6 +143,32 @@ impl Transcript {
     }
 
     pub fn push(&mut self, entry: Entry) {
+        if self.held.is_some() && self.files.pass(entry.at_ns) {
+            self.gap(ROTATED);
+        }
+        self.append_held();
+        if self.files.ahead.iter().any(|file_ns| *file_ns > entry.at_ns) {
+            self.held = Some(entry);
+        } else {
+            self.append(entry);
+        }
+    }
+
+    /// No later entry can clear the held one now.
+    pub fn end_reading(&mut self) {
+        if self.held.is_some() {
+            self.gap(ROTATED);
+            self.append_held();
+        }
+    }
+
+    fn append_held(&mut self) {
+        if let Some(entry) = self.held.take() {
+            self.append(entry);
+        }
+    }
+
+    fn append(&mut self, entry: Entry) {
         let is_first = self.latest_ns().is_none();
         let is_first_line = is_first && self.beginning == Beginning::FirstLine && entry.bytes.trim_ascii_end() == FIRST_LINE.as_bytes();
         let connects = match (self.latest_ns(), self.beginning) {
@@ -238,6 +273,7 @@ mod tests {
         for (at_ns, text) in log {
             transcript.push(Entry { at_ns: *at_ns, stream: Stream::Stdout, bytes: (*text).into() });
         }
+        transcript.end_reading();
         transcript.take().0.into_iter().map(|(_, bytes)| String::from_utf8(bytes).unwrap()).collect()
     }
 
@@ -299,6 +335,21 @@ mod tests {
         ] {
             transcript.see_file(file_ns);
             assert_eq!(read(&mut transcript, log).replace(&mark, "|"), expected);
+        }
+    }
+
+    #[test]
+    fn a_line_that_is_joined_from_two_files_comes_after_the_mark() {
+        let mark = format!("\n[chrono-flow: output may be missing here: {ROTATED}]\n");
+        for (log, expected) in [
+            (&[(2, "b"), (3, "joined"), (6, "c")][..], "b|joinedc"),
+            (&[(2, "b"), (3, "whole"), (5, "c")], "bwhole|c"),
+            (&[(2, "b"), (3, "last")], "b|last"),
+        ] {
+            let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Vec::new());
+            read(&mut transcript, &[(1, "a")]);
+            transcript.see_file(5);
+            assert_eq!(read(&mut transcript, &[&[(1, "a")], log].concat()).replace(&mark, "|"), expected);
         }
     }
 
