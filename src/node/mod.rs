@@ -2,7 +2,7 @@
 //!
 //! - `standalone`, `controller`, `worker`: the three roles.
 //! - `setup`: the steps that they share. `self_check`: troubles of the process itself, such as its certificates and its disk.
-//! - `own_secret`: the cluster secret of a server without `--role`.
+//! - `own_secret`: the cluster secret of a server without `--role`. `program_pages`: unmaps the code of the start.
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
 //! - `supervisor`: the main process of the systemd units, which restarts a server. `reload`: gives it new settings.
@@ -12,6 +12,7 @@ pub mod controller;
 mod greeting;
 pub mod healthcheck;
 mod own_secret;
+mod program_pages;
 pub(crate) mod recover;
 pub(crate) mod reload;
 pub mod self_check;

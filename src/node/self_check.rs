@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::{RpcConfig, SecretConfig, WorkerConfig};
-use crate::node::system_zones;
+use crate::node::{program_pages, system_zones};
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_engine::query::troubles;
 use chrono_flow_model::UnixMs;
@@ -22,7 +22,7 @@ use chrono_flow_store::postgres::PostgresStore;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Each such look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.
-const GIVE_BACK_AT: u32 = 15;
+const GIVE_BACK_AT: u64 = 15;
 
 pub struct SelfCheck {
     pub data_dir: PathBuf,
@@ -73,12 +73,16 @@ impl SelfCheck {
 
     pub(super) async fn repeat(self: Arc<SelfCheck>, tell: impl Fn(troubles::HostFacts)) {
         let mut readable = Vec::new();
-        for round in (1..=GIVE_BACK_AT).cycle() {
+        for round in 1_u64.. {
             // Runs separately, so that a disk that hangs delays nothing else.
             let looking = self.clone();
             let look = move || {
-                if round == GIVE_BACK_AT {
+                if round.is_multiple_of(GIVE_BACK_AT) {
                     give_back_memory();
+                }
+                // Only once, because the next runs wait for the pages that they need.
+                if round == GIVE_BACK_AT {
+                    program_pages::release();
                 }
                 looking.look()
             };

@@ -1,5 +1,6 @@
 //! The size limit of all jobs, and the size of the process.
 
+use chrono_flow_test_support::wait::eventually;
 use serde_json::json;
 
 use crate::server::Place;
@@ -51,6 +52,21 @@ fn the_metrics_of_the_process_agree_with_the_system() {
     assert!((before - 1.0..=after).contains(&metric("start_time_seconds")));
     assert!(metric("cpu_seconds_total") <= (after - before + 1.0) * metric("threads"));
     assert!((4.0..metric("max_fds")).contains(&metric("open_fds")));
+}
+
+#[test]
+fn a_server_at_rest_drops_the_code_of_its_start_and_still_runs_jobs() {
+    let place = Place::new();
+    let server = place.start_with(&[], &[]);
+    let job = server.api().create_manual("greet", "echo hello");
+    let resident_kib = || -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid().as_raw_nonzero())).unwrap();
+        status.lines().find_map(|line| line.strip_prefix("RssFile:")?.split_whitespace().next()).unwrap().parse().unwrap()
+    };
+    let after_start = resident_kib();
+    eventually("a quarter of the program's pages are gone", || (resident_kib() < after_start * 3 / 4).then_some(()));
+    let run = server.api().run_now(&job, None);
+    assert_eq!(server.api().wait_ended(run["id"].as_str().unwrap()).state, "succeeded");
 }
 
 #[test]
