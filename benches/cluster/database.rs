@@ -37,12 +37,11 @@ impl Database {
         Ok(Database { runtime, client })
     }
 
-    /// For jobs whose names begin with `names`: the number of successful runs, the first start and the last end.
-    pub fn history(&self, names: &str) -> Result<(usize, Option<(UnixMs, UnixMs)>)> {
-        let sql = "SELECT count(*), min(started_at), max(finished_at) FROM runs WHERE state = 'succeeded' AND job_name LIKE $1 || ' %'";
+    /// For jobs whose names begin with `names`: the number of successful runs, and the first start.
+    pub fn history(&self, names: &str) -> Result<(usize, Option<UnixMs>)> {
+        let sql = "SELECT count(*), min(started_at) FROM runs WHERE state = 'succeeded' AND job_name LIKE $1 || ' %'";
         let row = self.runtime.block_on(self.client.query_one(sql, &[&names]))?;
-        let ends: (Option<i64>, Option<i64>) = (row.get(1), row.get(2));
-        Ok((row.get::<_, i64>(0) as usize, ends.0.zip(ends.1).map(|(first, last)| (UnixMs(first), UnixMs(last)))))
+        Ok((row.get::<_, i64>(0) as usize, row.get::<_, Option<i64>>(1).map(UnixMs)))
     }
 
     /// The number of runs in the history. Cheap enough to ask during a measurement.

@@ -34,7 +34,7 @@ const AFTER_MS: i64 = 4_000;
 pub fn run(effort: Effort) -> Result<()> {
     let kills: usize = asked("CHRONO_FLOW_BENCH_KILLS", effort.pick(10, 3))?;
     let timeout_ms = asked("CHRONO_FLOW_BENCH_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS)?;
-    println!("\n## Leaders killed (kill -9, restarted after {} s) under {RATE} fires/s, time-out {timeout_ms} ms\n", RESTART.as_secs());
+    println!("\n## Killed leaders: SIGKILL under {RATE} fires a second, with an election time-out of {timeout_ms} ms\n");
     let mut cluster = Cluster::start_logging(SLOTS, timeout_ms, "info,chrono_flow::agent=debug")?;
     let dir = directory()?;
     let fifo = Fifo::new(dir.path())?;
@@ -79,7 +79,7 @@ fn report_stagings(log: &str) -> Result<()> {
     }
     let late = ahead.values().filter(|in_ms| **in_ms < 0).count();
     let least = ahead.values().min().context("the worker was given nothing")?;
-    println!("\n{late} of {} fires were staged after their instant (aim: 0); the least time ahead was {least} ms", ahead.len());
+    println!("{late} reached the worker late (aim: 0). The least time ahead was {least} ms.");
     Ok(())
 }
 
@@ -105,21 +105,18 @@ fn report_lateness(starts: &[Start], takeovers: &[Takeover]) {
         };
         group.push(*start);
     }
-    println!("| fires, lateness in ms          |   fires |     p50 |     p99 |     max | p99 by quiet |");
-    println!("|--------------------------------|--------:|--------:|--------:|--------:|-------------:|");
+    println!("| ms late | fires | p50 | p99 | at most | p99, against quiet times | aim |\n|---|--:|--:|--:|--:|--:|--:|");
     let base = Lateness::of(&quiet).p99;
-    for (name, starts) in [("within 2 s of a kill", near), ("2 to 4 s after one", after), ("quiet", quiet)] {
+    for (name, starts, aim) in [("within 2 s of a kill", near, "at most 1.5"), ("2 to 4 s after one", after, ""), ("quiet", quiet, "")] {
         let late = Lateness::of(&starts);
-        let (count, ratio) = (starts.len(), late.p99 / base);
-        println!("| {name:<30} | {count:>7} | {:>7.2} | {:>7.2} | {:>7.2} | {ratio:>12.2} |", late.p50, late.p99, late.max);
+        println!("| {name} | {} | {:.1} | {:.1} | {:.1} | {:.2} | {aim} |", starts.len(), late.p50, late.p99, late.max, late.p99 / base);
     }
-    println!("\nall {} fires started, none twice; aim: 1.5 or less within 2 s of a kill", starts.len());
+    println!("\nAll {} fires have started, and none twice.", starts.len());
 }
 
 fn report_takeovers(takeovers: Vec<Takeover>, timeout_ms: u64) {
     let count = takeovers.len();
     let (p50, p95, max) = spread(takeovers.into_iter().map(|takeover| takeover.applied_ms).collect());
-    println!("\n| from the kill, in ms, of {count:>2}     |     p50 |     p95 |     max | aim for p95 |");
-    println!("|--------------------------------|--------:|--------:|--------:|------------:|");
-    println!("| to the new leader's first entry| {p50:>7.0} | {p95:>7.0} | {max:>7.0} | {:>11.0} |", bound_ms(timeout_ms));
+    println!("\n| ms from each of {count} kills | p50 | p95 | at most | aim for p95 |\n|---|--:|--:|--:|--:|");
+    println!("| to the new leader's first entry | {p50:.0} | {p95:.0} | {max:.0} | {:.0} |", bound_ms(timeout_ms));
 }

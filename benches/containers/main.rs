@@ -81,7 +81,7 @@ fn compare(sandbox: &Sandbox, rounds: i64) {
     };
     figures::print_ratio_head();
     figures::print_ratio(&format!("{}, ms late", sandbox.backend.title()), (0..rounds).map(round), "at most 1");
-    println!("\nload {}", figures::load().unwrap());
+    eprintln!("\nload {}", figures::load().unwrap());
     server.stop();
 }
 

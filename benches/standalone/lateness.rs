@@ -6,18 +6,16 @@ use crate::server;
 use crate::support::starts::{Fifo, Start, compare, head, jobs};
 use crate::support::{Effort, directory, now};
 
-const RATES: [usize; 3] = [10, 100, 1_000];
+const RATES_AND_AIMS: [(usize, &str); 3] = [(10, ""), (100, "at most 2"), (1_000, "")];
 const SLOTS: u32 = 256;
 const AHEAD_MS: i64 = 4_000;
 
 pub fn run(effort: Effort) -> Result<()> {
     let seconds = effort.pick(5, 4);
-    println!("\n## Lateness: start of the command after its instant, in ms; instants spread over the second, for {seconds} s\n");
-    head();
-    for rate in RATES {
-        compare(rate, seconds, effort.rounds(), || round(rate, seconds))?;
+    head(seconds);
+    for (rate, aim) in RATES_AND_AIMS {
+        compare(rate, seconds, effort.rounds(), aim, || round(rate, seconds))?;
     }
-    println!("\naim: 2 or less at 100 fires/s");
     Ok(())
 }
 

@@ -34,8 +34,8 @@ pub fn rate(effort: Effort) -> Result<()> {
         costs.push(cpu_ms);
     }
     print_ratio_head();
-    print_ratio("recorded runs/s, against requests/s of curl", rates, "0.5 or more");
-    println!("\nCPU-ms a run, in all our processes: {:.3}", median(costs));
+    print_ratio("recorded runs a second, against the requests of `curl --parallel`", rates, "at least 0.5");
+    println!("| CPU-ms a run, in all our processes | {:.2} | | | {} | |", median(costs), 2 * effort.rounds());
     Ok(())
 }
 
@@ -48,7 +48,7 @@ fn ours_round(url: &str, runs: usize) -> Result<(f64, f64)> {
     sleep_until(instant);
     let recorded_at = wait_recorded(dir.path(), runs)?;
     let used_ms = sum_below(server.pid(), cpu_ms)? - before;
-    let (.., succeeded) = history(dir.path())?;
+    let (_, succeeded) = history(dir.path())?;
     ensure!(succeeded == runs, "{succeeded} of {runs} runs succeeded");
     server.stop()?;
     Ok((runs as f64 * 1000.0 / recorded_at.since(instant) as f64, used_ms / runs as f64))
@@ -77,7 +77,8 @@ fn check_log(nginx: &mut Nginx, requests: usize) -> Result<()> {
 /// nginx passes the requests on to a listener that never responds.
 pub fn waiting(effort: Effort) -> Result<()> {
     let runs = effort.pick(2_000, 1_000);
-    println!("\n## Waiting requests: {runs} at once, {SLOTS} slots. This needs {} open files (`ulimit -n`)\n", 6 * (runs + SLOTS as usize));
+    println!("\n## Waiting requests: {runs} at once, {SLOTS} slots\n");
+    eprintln!("this needs {} open files (`ulimit -n`)", 6 * (runs + SLOTS as usize));
     let silent = TcpListener::bind("127.0.0.1:0")?;
     silent.set_nonblocking(true)?;
     let nginx = Nginx::start_with(&format!("location /wait {{ proxy_pass http://{}; }}", silent.local_addr()?));
@@ -88,7 +89,7 @@ pub fn waiting(effort: Effort) -> Result<()> {
     // The worker reports starts a little later.
     std::thread::sleep(Duration::from_secs(2));
     let each_kib = (sum_below(server.pid(), proportional_bytes)? - before) / runs as f64 / 1024.0;
-    println!("KiB for each, in all our processes (PSS): {each_kib:.1} (aim: 100 or less)");
+    println!("| | this | aim |\n|---|--:|--:|\n| KiB for each, in all our processes | {each_kib:.0} | at most 100 |");
     Ok(())
 }
 

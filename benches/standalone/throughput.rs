@@ -11,7 +11,7 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::server;
 use crate::support::burst::{self, COMMAND, SLOTS};
-use crate::support::figures::{Cpu, guardian_of, median};
+use crate::support::figures::{Cpu, guardian_of, print_ratio, print_ratio_head};
 use crate::support::{Effort, directory, now, sleep_until};
 
 /// From the start of a round to its instant.
@@ -25,11 +25,8 @@ const READ_EVERY: Duration = Duration::from_secs(5);
 /// One round.
 struct Round {
     per_s: f64,
-    /// Until the last command has ended, recorded or not.
-    ended_per_s: f64,
-    server_ms: f64,
-    guardian_ms: f64,
-    commands_ms: f64,
+    /// The time of the server and its guardian for each run.
+    cpu_ms: f64,
 }
 
 pub fn run(effort: Effort) -> Result<()> {
@@ -44,26 +41,15 @@ pub fn run(effort: Effort) -> Result<()> {
             let rounds = if is_watched { &mut watched } else { &mut ours };
             rounds.push(ours_round(runs, is_watched)?);
         }
-        bares.push(bare_round(runs)?);
+        bares.push(burst::bare(runs)?);
     }
-    let of = |rounds: &[Round], figure: fn(&Round) -> f64| median(rounds.iter().map(figure).collect());
-    println!("|             | runs/s | until ended | CPU-ms a run: own | guardian | commands |");
-    println!("|-------------|-------:|------------:|------------------:|---------:|---------:|");
-    for (name, rounds) in [("chrono-flow", &ours), ("watched", &watched), ("bare loop", &bares)] {
-        println!(
-            "| {name:<11} | {:>6.0} | {:>11.0} | {:>17.2} | {:>8.2} | {:>8.2} |",
-            of(rounds, |round| round.per_s),
-            of(rounds, |round| round.ended_per_s),
-            of(rounds, |round| round.server_ms),
-            of(rounds, |round| round.guardian_ms),
-            of(rounds, |round| round.commands_ms)
-        );
-    }
-    let ratios = ours.iter().zip(&bares).map(|(ours, bare)| ours.per_s / bare.per_s).collect();
-    println!("\nruns/s, ours by bare: {:.0} % (aim: 70 % or more)", median(ratios) * 100.0);
-    println!("\nwatched: every job has notification rules, and /metrics and /fates are read every {} s", READ_EVERY.as_secs());
-    let ratios = watched.iter().zip(&ours).map(|(watched, ours)| watched.per_s / ours.per_s).collect();
-    println!("runs/s, watched by not watched: {:.0} % (aim: 95 % or more)", median(ratios) * 100.0);
+    let beside_bare = || ours.iter().zip(&bares);
+    print_ratio_head();
+    print_ratio("runs a second, against the bare loop", beside_bare().map(|(ours, bare)| (ours.per_s, bare.per_s)), "at least 0.7");
+    let costs = beside_bare().map(|(ours, bare)| (ours.cpu_ms, bare.cpu.own_ms / runs as f64));
+    print_ratio("CPU-ms a run without its command, against the same", costs, "");
+    let rates = watched.iter().zip(&ours).map(|(watched, ours)| (watched.per_s, ours.per_s));
+    print_ratio("runs a second with rules and a reader of metrics, against without", rates, "at least 0.95");
     Ok(())
 }
 
@@ -87,17 +73,11 @@ fn ours_round(runs: usize, is_watched: bool) -> Result<Round> {
     let recorded_at = wait_recorded(dir.path(), runs)?;
     let cpu = Cpu::of(server.pid())?.since(before);
     let guardian_cpu = Cpu::of_guardian(guardian)?.since(guardian_before);
-    let (first, last, succeeded) = history(dir.path())?;
+    let (first, succeeded) = history(dir.path())?;
     ensure!(succeeded == runs, "{succeeded} of {runs} runs succeeded");
     server.stop()?;
-    let each = |ms: f64| ms / runs as f64;
-    Ok(Round {
-        per_s: runs as f64 * 1000.0 / recorded_at.since(first) as f64,
-        ended_per_s: runs as f64 * 1000.0 / last.since(first) as f64,
-        server_ms: each(cpu.own_ms),
-        guardian_ms: each(guardian_cpu.own_ms),
-        commands_ms: each(guardian_cpu.children_ms),
-    })
+    let cpu_ms = (cpu.own_ms + guardian_cpu.own_ms) / runs as f64;
+    Ok(Round { per_s: runs as f64 * 1000.0 / recorded_at.since(first) as f64, cpu_ms })
 }
 
 /// Reads the metrics and the counts, as a monitoring system does.
@@ -139,21 +119,9 @@ pub fn wait_recorded(dir: &Path, runs: usize) -> Result<UnixMs> {
     Ok(now())
 }
 
-/// The first start, the last end, and the number of successful runs.
-pub fn history(dir: &Path) -> Result<(UnixMs, UnixMs, usize)> {
-    let sql = "SELECT min(started_at), max(finished_at), count(*) FILTER (WHERE state = 'succeeded') FROM runs";
-    let row = history_of(dir)?.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?, row.get::<_, i64>(2)?)))?;
-    Ok((UnixMs(row.0), UnixMs(row.1), row.2 as usize))
-}
-
-fn bare_round(runs: usize) -> Result<Round> {
-    let bare = burst::bare(runs)?;
-    let each = |ms: f64| ms / runs as f64;
-    Ok(Round {
-        per_s: bare.per_s,
-        ended_per_s: bare.per_s,
-        server_ms: each(bare.cpu.own_ms),
-        guardian_ms: 0.0,
-        commands_ms: each(bare.cpu.children_ms),
-    })
+/// The first start, and the number of successful runs.
+pub fn history(dir: &Path) -> Result<(UnixMs, usize)> {
+    let sql = "SELECT min(started_at), count(*) FILTER (WHERE state = 'succeeded') FROM runs";
+    let row = history_of(dir)?.query_row(sql, [], |row| Ok((row.get(0)?, row.get::<_, i64>(1)?)))?;
+    Ok((UnixMs(row.0), row.1 as usize))
 }

@@ -42,7 +42,7 @@ pub fn print_ratio(name: &str, rounds: impl IntoIterator<Item = (f64, f64)>, aim
 }
 
 /// The median, and its range of confidence if there are enough rounds.
-pub fn with_range(ratios: Vec<f64>) -> String {
+fn with_range(ratios: Vec<f64>) -> String {
     let (lowest, highest) = median_range(ratios.clone());
     let range = if ratios.len() >= ROUNDS_FOR_RANGE { format!(" ({lowest:.2} to {highest:.2})") } else { String::new() };
     format!("{:.2}{range}", median(ratios))
@@ -119,6 +119,11 @@ pub fn guardian_of(server: u32) -> Result<u32> {
 /// The resident memory in bytes.
 pub fn resident_bytes(pid: u32) -> Result<f64> {
     memory_bytes(pid, "status", "VmRSS:")
+}
+
+/// The resident memory without the pages of the program and of other files.
+pub fn anonymous_bytes(pid: u32) -> Result<f64> {
+    memory_bytes(pid, "status", "RssAnon:")
 }
 
 pub fn peak_bytes(pid: u32) -> Result<f64> {

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use chrono_flow::model::{Edge, FanOut, JobSpec, On, UnixMs};
 
-use super::figures::{median, percentile, with_range};
+use super::figures::{percentile, print_ratio, print_ratio_head};
 use super::starts::{Fifo, Lateness, Start, VARIABLE, command};
 use super::versus::Side;
 use super::{Effort, burst, directory, exe, now};
@@ -43,7 +43,7 @@ pub fn run<S: Side>(effort: Effort, aim_ms: u32) -> Result<()> {
         gaps.sort_by(f64::total_cmp);
         println!("| {name} | {:.2} | {:.2} |", percentile(&gaps, 50.0), percentile(&gaps, 99.0));
     }
-    println!("\naim: p50 of {aim_ms} or less");
+    println!("\nThe aim for p50 is at most {aim_ms} ms.");
     bench.shards(effort.pick(15, 2))
 }
 
@@ -93,10 +93,9 @@ impl<S: Side> Bench<S> {
             shards.push(per_s(self.at_once(1, SHARDS, |job| job.fan_out = fan_out)?));
             plain.push(per_s(self.at_once(SHARDS, SHARDS, |_| {})?));
         }
-        let ratios: Vec<f64> = shards.iter().zip(&plain).map(|(shards, plain)| shards / plain).collect();
-        println!("\n## Shards: {SHARDS} runs, from their instant to the last start, medians of {pairs} pairs\n");
-        println!("| shards/s | plain runs/s | shards by plain | aim |\n|--:|--:|--:|--:|");
-        println!("| {:.0} | {:.0} | {} | 0.9 or more |", median(shards), median(plain), with_range(ratios));
+        println!("\n## Shards: {SHARDS} runs, from their instant to the last start");
+        print_ratio_head();
+        print_ratio("shards a second, against plain runs", shards.into_iter().zip(plain), "at least 0.9");
         Ok(())
     }
 }

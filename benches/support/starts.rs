@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use chrono_flow::model::{JobSpec, UnixMs};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
-use super::figures::{median, percentile, with_range};
+use super::figures::{percentile, print_ratio, print_ratio_head};
 use super::{bare, directory, now};
 
 /// The variable with the instant, for the commands.
@@ -44,27 +44,19 @@ pub struct Start {
     pub late_ms: f64,
 }
 
-/// Runs rounds with Chrono-Flow and with the simple loop alternately, and prints their medians.
-pub fn compare(rate: usize, seconds: usize, rounds: usize, mut ours: impl FnMut() -> Result<Vec<Start>>) -> Result<()> {
-    let (mut ours_rounds, mut bare_rounds) = (Vec::new(), Vec::new());
-    for _ in 0..rounds {
-        ours_rounds.push(Lateness::of(&ours()?));
-        bare_rounds.push(Lateness::of(&bare_round(rate, seconds)?));
-    }
-    let ratios: Vec<f64> = ours_rounds.iter().zip(&bare_rounds).map(|(ours, bare)| ours.p99 / bare.p99).collect();
-    let ratio = with_range(ratios);
-    for (name, rounds, ratio) in [("chrono-flow", &ours_rounds, &ratio), ("bare loop", &bare_rounds, &String::new())] {
-        let of = |figure: fn(&Lateness) -> f64| median(rounds.iter().map(figure).collect());
-        let (p50, p99, max) = (of(|round| round.p50), of(|round| round.p99), of(|round| round.max));
-        println!("| {rate:>7} | {name:<11} | {p50:>7.2} | {p99:>7.2} | {max:>7.2} | {ratio:>17} |");
-    }
+/// Runs rounds with Chrono-Flow and with the simple loop alternately, and prints their medians. The aim is for p99.
+pub fn compare(rate: usize, seconds: usize, rounds: usize, aim: &str, mut ours: impl FnMut() -> Result<Vec<Start>>) -> Result<()> {
+    let round = |_| Ok((Lateness::of(&ours()?), Lateness::of(&bare_round(rate, seconds)?)));
+    let pairs: Vec<_> = (0..rounds).map(round).collect::<Result<_>>()?;
+    print_ratio(&format!("{rate} runs a second, p50"), pairs.iter().map(|(ours, bare)| (ours.p50, bare.p50)), "");
+    print_ratio(&format!("{rate} runs a second, p99"), pairs.iter().map(|(ours, bare)| (ours.p99, bare.p99)), aim);
     Ok(())
 }
 
-/// Prints the header of the table that `compare` fills.
-pub fn head() {
-    println!("| fires/s |             |     p50 |     p99 |     max | p99, ours by bare |");
-    println!("|--------:|-------------|--------:|--------:|--------:|------------------:|");
+/// Begins the table that `compare` fills.
+pub fn head(seconds: usize) {
+    println!("\n## Lateness: milliseconds, against the bare loop. The due times are spread evenly over {seconds} seconds");
+    print_ratio_head();
 }
 
 /// Jobs that fire `rate` times a second from `from` on.

@@ -71,7 +71,7 @@ pub fn run<S: Side>(effort: Effort) -> Result<()> {
     }
     let longest = bursts.iter().map(|[this, other]| this.max.max(other.max));
     ensure!(median(longest.collect()) < TURN_MS as f64, "this machine can't start {} commands in one turn", BURST.runs);
-    println!("\n## Under load, against the other program");
+    println!("\n## Under load: both programs are up, and take turns of one second");
     print_ratio_head();
     row("runs a second", &bursts, |late| BURST.runs as f64 * 1000.0 / late.max, "at least 0.95");
     row("ms late at 100 runs a second, p50", &steady, |late| late.p50, AIM_OF_COSTS);

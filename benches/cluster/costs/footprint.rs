@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::jobs::job;
 use crate::process::Process;
 use crate::scale::millions::fill;
-use crate::support::figures::{Cpu, guardian_of, print_ratio, print_ratio_head, proportional_bytes, resident_bytes};
+use crate::support::figures::{Cpu, anonymous_bytes, guardian_of, print_ratio, print_ratio_head, proportional_bytes, resident_bytes};
 use crate::support::versus::{AIM_OF_COSTS, other_program};
 use crate::support::{Effort, exe};
 
@@ -56,7 +56,7 @@ impl Idle {
 
 pub fn run(effort: Effort) -> Result<()> {
     let Some(other) = other_program() else { return Ok(()) };
-    println!("\n## Three controllers and two workers at rest, against the other program");
+    println!("\n## At rest: three controllers and two workers");
     print_ratio_head();
     compare(&Idle::start(exe())?, &Idle::start(&other)?, effort)?;
     let count = effort.pick(1_000_000, 100_000);
@@ -71,12 +71,13 @@ fn compare(this: &Idle, other: &Idle, effort: Effort) -> Result<()> {
     print_ratio("CPU-ms a second", rounds.collect::<Result<Vec<(f64, f64)>>>()?, AIM_OF_COSTS);
     let mib = |bytes: fn(&Idle) -> Result<f64>| anyhow::Ok([(bytes(this)? / MIB, bytes(other)? / MIB)]);
     print_ratio("resident MiB of the five", mib(|idle| idle.of_nodes(resident_bytes))?, "under 130 MiB");
-    print_ratio("the same with the guardians", mib(|idle| idle.with_guardians(resident_bytes))?, "");
+    print_ratio("the same without the pages of the program", mib(|idle| idle.of_nodes(anonymous_bytes))?, "");
+    print_ratio("resident MiB with the guardians", mib(|idle| idle.with_guardians(resident_bytes))?, "");
     print_ratio("the same, with shared pages counted once", mib(|idle| idle.with_guardians(proportional_bytes))?, "");
     Ok(())
 }
 
-/// The figure of each controller, with the program itself. They are sorted, so that leader meets leader.
+/// The figure of each controller, without the pages of the program. They are sorted, so that leader meets leader.
 fn bytes_per_job(program: &str, count: usize) -> Result<Vec<f64>> {
     let mut cluster = Cluster::prepare(program, 4, &[("--max-jobs-mib", "1024".to_owned())])?;
     let database = ["--database-url", &cluster.postgres.flag_url(), "--database-password-file", &cluster.postgres.password_file()];
@@ -85,7 +86,7 @@ fn bytes_per_job(program: &str, count: usize) -> Result<Vec<f64>> {
     fill(count, "json")?.iter().try_for_each(|sql| cluster.database.execute(sql, &[]).map(drop))?;
     cluster.start_all()?;
     sleep(2 * SETTLE);
-    let sizes = cluster.controllers.values().map(|controller| Ok(resident_bytes(controller.pid()?)? / count as f64));
+    let sizes = cluster.controllers.values().map(|controller| Ok(anonymous_bytes(controller.pid()?)? / count as f64));
     let mut sizes: Vec<f64> = sizes.collect::<Result<_>>()?;
     sizes.sort_by(f64::total_cmp);
     Ok(sizes)

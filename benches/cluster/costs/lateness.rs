@@ -6,24 +6,22 @@ use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::starts::{Fifo, Start, compare, head, jobs};
 use crate::support::{Effort, directory, now};
 
-const RATES: [usize; 2] = [100, 1_000];
+const RATES_AND_AIMS: [(usize, &str); 2] = [(100, "at most 1.2"), (1_000, "at most 1.5")];
 const SLOTS: u32 = 256;
 /// From the creation of the jobs to their first instants.
 const AHEAD_MS: i64 = 3_500;
 
 pub fn run(effort: Effort) -> Result<()> {
     let (seconds, rounds) = (3, effort.pick(13, 2));
-    println!("\n## Lateness: start of the command after its instant, in ms; instants spread over the second, for {seconds} s\n");
-    head();
+    head(seconds);
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
-    for rate in RATES {
+    for (rate, aim) in RATES_AND_AIMS {
         let mut number = 0;
-        compare(rate, seconds, rounds, || {
+        compare(rate, seconds, rounds, aim, || {
             number += 1;
             round(&mut cluster, number, rate, seconds)
         })?;
     }
-    println!("\naim: 1.2 at 100 fires/s, 1.5 at 1,000");
     Ok(())
 }
 

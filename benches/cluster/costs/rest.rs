@@ -31,8 +31,8 @@ pub fn run(effort: Effort) -> Result<()> {
     let read = || Ok([etcd.cpu_ms()?, cluster.bill()?.controllers_ms, Cpu::of(pid)?.own_ms + Cpu::of(guardian)?.own_ms]);
     let rounds: Vec<[f64; 3]> = (0..effort.pick(9, 2)).map(|_| per_second(10, read)).collect::<Result<_>>()?;
     print_ratio_head();
-    print_ratio("three controllers, against three etcd members", rounds.iter().map(|[etcd, cluster, _]| (*cluster, *etcd)), "0.5");
-    print_ratio("one machine with its guardian, against the same", rounds.iter().map(|[etcd, _, server]| (*server, *etcd)), "0.05");
+    print_ratio("three controllers, against three etcd members", rounds.iter().map(|[etcd, cluster, _]| (*cluster, *etcd)), "at most 0.5");
+    print_ratio("one machine with its guardian, against the same", rounds.iter().map(|[etcd, _, server]| (*server, *etcd)), "at most 0.05");
     Ok(())
 }
 

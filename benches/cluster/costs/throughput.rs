@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cluster::{Bill, Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::{self, COMMAND, SLOTS};
-use crate::support::figures::{median, print_ratio, print_ratio_head};
+use crate::support::figures::{print_ratio, print_ratio_head};
 use crate::support::{Effort, now, sleep_until};
 
 /// From the creation of the jobs to their instant.
@@ -18,8 +18,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Round {
     per_s: f64,
-    /// Until the last command has ended, recorded or not.
-    ended_per_s: f64,
     bill: Bill,
 }
 
@@ -34,27 +32,16 @@ pub fn run(effort: Effort) -> Result<()> {
         ours.push(round(&mut cluster, number, runs)?);
         bares.push(burst::bare(runs)?);
     }
-    let of = |figure: fn(&Round) -> f64| median(ours.iter().map(figure).collect());
-    let each = |figure: fn(&Bill) -> f64| median(ours.iter().map(|round| figure(&round.bill) / runs as f64).collect());
-    let bare = |figure: fn(&burst::Bare) -> f64| median(bares.iter().map(figure).collect());
-    println!("|             | runs/s | until ended | CPU-ms a run: controllers | worker | guardian | database | commands |");
-    println!("|-------------|-------:|------------:|--------------------------:|-------:|---------:|---------:|---------:|");
-    println!(
-        "| chrono-flow | {:>6.0} | {:>11.0} | {:>25.2} | {:>6.2} | {:>8.2} | {:>8.2} | {:>8.2} |",
-        of(|round| round.per_s),
-        of(|round| round.ended_per_s),
-        each(|bill| bill.controllers_ms),
-        each(|bill| bill.worker_ms),
-        each(|bill| bill.guardian_ms),
-        each(|bill| bill.database_ms),
-        each(|bill| bill.commands_ms)
-    );
-    let (own, commands) = (bare(|bare| bare.cpu.own_ms) / runs as f64, bare(|bare| bare.cpu.children_ms) / runs as f64);
-    let per_s = bare(|bare| bare.per_s);
-    println!("| bare loop   | {per_s:>6.0} | {per_s:>11.0} | {:>25} | {own:>6.2} | {:>8} | {:>8} | {commands:>8.2} |", "", "", "");
     print_ratio_head();
-    print_ratio("runs/s, against the bare loop", ours.iter().zip(&bares).map(|(ours, bare)| (ours.per_s, bare.per_s)), "0.95");
-    print_ratio("ms of the controllers, against the commands", ours.iter().map(|it| (it.bill.controllers_ms, it.bill.commands_ms)), "0.2");
+    let rates = ours.iter().zip(&bares).map(|(ours, bare)| (ours.per_s, bare.per_s));
+    print_ratio("runs a second, against the bare loop", rates, "at least 0.95");
+    let cost = |name: &str, part: fn(&Bill) -> f64, aim: &str| {
+        let pairs = ours.iter().map(|round| (part(&round.bill) / runs as f64, round.bill.commands_ms / runs as f64));
+        print_ratio(&format!("CPU-ms a run: {name}, against the command"), pairs, aim);
+    };
+    cost("the controllers", |bill| bill.controllers_ms, "at most 0.2");
+    cost("the worker and its guardian", |bill| bill.worker_ms + bill.guardian_ms, "");
+    cost("the database", |bill| bill.database_ms, "");
     Ok(())
 }
 
@@ -72,11 +59,7 @@ fn round(cluster: &mut Cluster, number: usize, runs: usize) -> Result<Round> {
         std::thread::sleep(Duration::from_millis(20));
     }
     let (recorded_at, bill) = (now(), cluster.bill()?.since(before));
-    let (succeeded, ends) = cluster.database.history(&name)?;
-    let (first, last) = ends.filter(|_| succeeded == runs).context("not all runs have succeeded")?;
-    Ok(Round {
-        per_s: runs as f64 * 1000.0 / recorded_at.since(first) as f64,
-        ended_per_s: runs as f64 * 1000.0 / last.since(first) as f64,
-        bill,
-    })
+    let (succeeded, first) = cluster.database.history(&name)?;
+    let first = first.filter(|_| succeeded == runs).context("not all runs have succeeded")?;
+    Ok(Round { per_s: runs as f64 * 1000.0 / recorded_at.since(first) as f64, bill })
 }

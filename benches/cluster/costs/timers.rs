@@ -24,7 +24,7 @@ const DAY_MS: u64 = 86_400_000;
 
 pub fn run(effort: Effort) -> Result<()> {
     println!(
-        "\n## Timers set a second over {CONNECTIONS} connections: {SINGLES} singly and {BATCHED} in batches of {BATCH} in each turn\n"
+        "\n## Timers: those set a second over {CONNECTIONS} connections, {SINGLES} singly and {BATCHED} in batches of {BATCH} in each turn\n"
     );
     let etcd = Etcd::start()?;
     let cluster = Cluster::start(4, ELECTION_TIMEOUT_MS)?;
@@ -48,9 +48,9 @@ pub fn run(effort: Effort) -> Result<()> {
         rounds.push([single, batched, lasting].map(|ours| (ours, put)));
     }
     print_ratio_head();
-    print_ratio("single timers, against etcd's puts", rounds.iter().map(|round| round[0]), "2");
-    print_ratio("timers in batches, against etcd's puts", rounds.iter().map(|round| round[1]), "10");
-    print_ratio("the same until the database has them", rounds.iter().map(|round| round[2]), "none");
+    print_ratio("single timers, against etcd's puts", rounds.iter().map(|round| round[0]), "at least 2");
+    print_ratio("timers in batches, against etcd's puts", rounds.iter().map(|round| round[1]), "at least 10");
+    print_ratio("the same until the database has them", rounds.iter().map(|round| round[2]), "");
     Ok(())
 }
 

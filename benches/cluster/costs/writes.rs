@@ -19,7 +19,7 @@ pub const CONNECTIONS: usize = 64;
 const REQUESTS: usize = 100 * CONNECTIONS;
 
 pub fn run(effort: Effort) -> Result<()> {
-    println!("\n## Writes a second over {CONNECTIONS} connections, {REQUESTS} in each turn\n");
+    println!("\n## Writes: jobs a second over {CONNECTIONS} connections, {REQUESTS} in each turn\n");
     let (etcd, cluster) = (Etcd::start()?, Cluster::start(4, ELECTION_TIMEOUT_MS)?);
     let (api, mut rounds) = (cluster.api(cluster.wait_ready()?), Vec::new());
     // The answer to an edit has the last run, and an empty history would spare its query.
@@ -36,8 +36,8 @@ pub fn run(effort: Effort) -> Result<()> {
         rounds.push((created, edited, rate(&etcd.leader, numbers().map(|n| Etcd::put(&job(n).name, &body(&job(n)))))?));
     }
     print_ratio_head();
-    print_ratio("creations, against etcd's puts", rounds.iter().map(|(created, _, put)| (*created, *put)), "2");
-    print_ratio("edits, against creations", rounds.iter().map(|(created, edited, _)| (*edited, *created)), "0.9");
+    print_ratio("creations, against etcd's puts", rounds.iter().map(|(created, _, put)| (*created, *put)), "at least 2");
+    print_ratio("edits, against creations", rounds.iter().map(|(created, edited, _)| (*edited, *created)), "at least 0.9");
     Ok(())
 }
 

@@ -38,7 +38,7 @@ pub fn run(effort: Effort) -> Result<()> {
 
 fn round(workers: usize, per_s: usize, period_s: usize, seconds: i64) -> Result<()> {
     let jobs = per_s * period_s;
-    println!("\n## {workers} light workers and {per_s} fires a second of {jobs} jobs, for {seconds} s\n");
+    println!("\n## Many workers: {workers} light workers and {per_s} fires a second of {jobs} jobs, for {seconds} s\n");
     let fires = per_s * seconds as usize;
     let mut cluster = Cluster::prepare_on(Postgres::start_with(&DATABASE), exe(), 1, &[("--history-runs", (2 * fires).to_string())])?;
     // The handshakes of both sides would fill two cores for a minute, and again after each kill.
@@ -48,14 +48,14 @@ fn round(workers: usize, per_s: usize, period_s: usize, seconds: i64) -> Result<
     let start = |first: usize| start_workers(&cluster, first, workers.min(first + WORKERS_PER_PROCESS));
     let hosts: Vec<Process> = (0..workers).step_by(WORKERS_PER_PROCESS).map(start).collect::<Result<_>>()?;
     cluster.wait_for_workers(workers + 1)?;
-    println!("all have joined after {:.0} s\n", began.elapsed().as_secs_f64());
+    println!("All have joined after {:.0} s.\n", began.elapsed().as_secs_f64());
     let from = now() + 4_000 + (jobs + workers) as i64;
     cluster.populate((0..jobs).map(|n| job(n, n * workers / jobs, workers, period_s, from..from + seconds * 1_000)))?;
     ensure!(now() < from - 2_500, "the jobs came too late into the ledger");
     sleep_until(from);
     watch(&mut cluster, &hosts, from, seconds, per_s)?;
     wait_for("the history", Duration::from_secs(1), || Ok(cluster.database.recorded()? >= fires))?;
-    println!("\nthe history was complete {} s after the last fire", now().since(from) / 1_000 - seconds + 1);
+    println!("\nThe history was complete {} s after the last fire.", now().since(from) / 1_000 - seconds + 1);
     std::thread::sleep(2 * light::FLUSH_EVERY);
     let mut notes = Vec::new();
     for host in hosts {
@@ -111,8 +111,8 @@ fn check(cluster: &Cluster, mut notes: Vec<light::Note>, fires: usize) -> Result
     notes.dedup_by_key(|[job, due, _]| (*job, *due));
     let succeeded = cluster.database.count("(SELECT DISTINCT job_id, scheduled_at FROM runs WHERE state = 'succeeded') AS once")? as usize;
     let counts = [notes.len(), starts, succeeded, cluster.database.count("runs")? as usize];
-    println!("late: p50 {:.0}, p99 {:.0}, at most {:.0} ms", late.p50, late.p99, late.max);
-    println!("{fires} fires; those that started, starts, those that succeeded in the history, rows: {counts:?}");
-    ensure!(counts == [fires; 4], "a fire is lost, or has run twice");
+    println!("Late: p50 {:.0}, p99 {:.0}, at most {:.0} ms.", late.p50, late.p99, late.max);
+    ensure!(counts == [fires; 4], "{fires} fires; those that started, starts, those that succeeded in the history, rows: {counts:?}");
+    println!("Each of the {fires} fires has started once, and has one row.");
     Ok(())
 }

@@ -41,15 +41,16 @@ pub fn fill(count: usize, json: &str) -> Result<[String; 2]> {
 
 pub fn in_a_cluster(effort: Effort) -> Result<()> {
     for count in super::sizes(effort, 5_000_000)? {
-        println!("\n## {count} jobs in a cluster\n\n{HEAD}");
+        println!("\n## Many jobs: {count} that are not due, beside {PROBES_PER_S} runs a second\n\n{HEAD}");
         let flags = [("--max-jobs-mib", "1024".to_owned())];
         let mut cluster = Cluster::prepare(exe(), 64, &flags)?;
         bare::runtime()?.block_on(migrate(&PostgresConfig::new(&cluster.postgres.url())))?;
         fill(count, "json")?.iter().try_for_each(|sql| cluster.database.execute(sql, &[]).map(drop))?;
         let leader = timed("first start", || cluster.start_all())?;
-        cluster.controllers.values().try_for_each(|controller| at_rest(controller, count, "job"))?;
+        cluster.controllers.values().try_for_each(|controller| until_rest(controller).map(drop))?;
+        at_rest(cluster.controller(leader)?, count, "job")?;
         let mut probes = Probes::start(&cluster.api(leader), Fifo::new(cluster.dir.path())?)?;
-        probes.during("quiet", || Ok(()))?;
+        probes.keep_phase("quiet", now());
         let mut new = cluster.new_controller(4, &flags)?;
         probes.during("a snapshot, and a new member that gets it", || {
             new.start()?;
@@ -87,7 +88,7 @@ pub fn on_one_server(effort: Effort) -> Result<()> {
             at_rest(&server, count, "job")?;
         }
         let mut probes = Probes::start(&api, Fifo::new(dir.path())?)?;
-        probes.during("quiet", || Ok(()))?;
+        probes.keep_phase("quiet", now());
         probes.during("large edits until a snapshot is written", || {
             let (before, mut number) = (snapshots(&server)?, 0);
             wait_for("a snapshot", Duration::ZERO, || {
@@ -112,14 +113,21 @@ pub fn timed<T>(name: &str, step: impl FnOnce() -> Result<T>) -> Result<T> {
     step().inspect(|_| println!("| {name} | {:.1} s |", began.elapsed().as_secs_f64()))
 }
 
-/// Waits until the process has built its indexes. The memory includes the program itself.
-pub fn at_rest(process: &Process, count: usize, item: &str) -> Result<()> {
-    let (pid, mut cpu) = (process.pid()?, [0.0]);
+/// Waits until the process has built its indexes. Returns its processor time a second.
+fn until_rest(process: &Process) -> Result<f64> {
+    let pid = process.pid()?;
+    let mut cpu = [0.0];
     wait_for("rest", Duration::ZERO, || {
         cpu = per_second(3, || Ok([Cpu::of(pid)?.own_ms]))?;
         Ok(cpu[0] < REST_MS_MAX)
     })?;
-    println!("| then at rest | {:.0} bytes a {item}, {:.1} CPU-ms a second |", resident_bytes(pid)? / count as f64, cpu[0]);
+    Ok(cpu[0])
+}
+
+/// The memory includes the program itself.
+pub fn at_rest(process: &Process, count: usize, item: &str) -> Result<()> {
+    let cpu_ms = until_rest(process)?;
+    println!("| then at rest | {:.0} bytes a {item}, {cpu_ms:.1} CPU-ms a second |", resident_bytes(process.pid()?)? / count as f64);
     Ok(())
 }
 
@@ -137,13 +145,17 @@ impl Probes {
         Ok(Probes { fifo, from, phases: Vec::new() })
     }
 
-    /// A late decision shows one look-ahead later, so a phase outlasts its step.
     fn during(&mut self, name: &'static str, step: impl FnOnce() -> Result<()>) -> Result<()> {
         let began = now();
         timed(name, step)?;
+        self.keep_phase(name, began);
+        Ok(())
+    }
+
+    /// A late decision shows one look-ahead later, so a phase outlasts its step.
+    fn keep_phase(&mut self, name: &'static str, began: UnixMs) {
         sleep_until(now() + 5_000);
         self.phases.push((name, began, now()));
-        Ok(())
     }
 
     fn print(self) -> Result<()> {

@@ -18,7 +18,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 pub fn run(effort: Effort) -> Result<()> {
     for count in super::sizes(effort, 10_000_000)? {
-        println!("\n## {count} timers with keys of {} bytes and no parameters, on one server (aim: 120 bytes)\n\n{HEAD}", key(0).len());
+        println!(
+            "\n## Many timers: {count} on one server, with keys of {} bytes and no parameters. The aim is 120 bytes\n\n{HEAD}",
+            key(0).len()
+        );
         let dir = directory()?;
         let (mut server, api) = one_server(dir.path(), &[])?;
         server.start()?;
