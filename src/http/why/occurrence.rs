@@ -51,9 +51,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
             format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id)
         });
     } else if can_repair {
-        let culprit = facts.occurrences.first().and_then(|root| root.step.as_ref()?.job_name.as_deref());
-        let from = culprit.map_or(String::new(), |name| format!(" --from {}", operand(name)));
-        explanation.advice.push(format!("To run it for this time: `chrono-flow run repeat {}{from}`.", run.id));
+        explanation.advice.push(advice_to_repeat(facts.occurrences.first(), run));
     }
     if let Some(pause) = facts.paused_by.as_ref().filter(|_| can_repair && facts.occurrences.len() > 1) {
         explanation.advice.push(format!("The folder `{}` is paused. End that first, or a repair skips the steps in it.", pause.folder));
@@ -61,5 +59,20 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     let has_lost_flow = run.trigger == Trigger::After && run.flow.is_none();
     if can_repair && verdict.result == OccurrenceResult::Failed && verdict.step == 0 && !has_lost_flow {
         explanation.advice.push(format!("If somebody did the work by hand: `chrono-flow run mark-done {} --reason TEXT`.", run.id));
+    }
+}
+
+fn advice_to_repeat(root: Option<&Occurrence>, run: &Run) -> String {
+    let first_step = root.and_then(|root| match root.result {
+        // Only a whole repeat makes it done. Nobody knows whether a manual run began a flow, so its repeat must say so.
+        OccurrenceResult::Unknown => (root.is_manual && run.flow.is_none()).then_some(&*root.job_name),
+        _ => root.step.as_ref()?.job_name.as_deref(),
+    });
+    let from = first_step.map_or(String::new(), |name| format!(" --from {}", operand(name)));
+    let command = format!("chrono-flow run repeat {}{from}", run.id);
+    if root.is_some_and(Occurrence::may_be_done) {
+        format!("This work may be done, so check it first. To run it for this time: `{command} --unknown`.")
+    } else {
+        format!("To run it for this time: `{command}`.")
     }
 }

@@ -133,6 +133,11 @@ impl Occurrence {
         Verdict { result: self.result, cause: self.cause, step: self.step.as_ref().map_or(0, |step| step.number) }
     }
 
+    /// Whether a repeat could do the work a second time, although this does not show as done.
+    pub fn may_be_done(&self) -> bool {
+        self.may_be_repaired || self.result == OccurrenceResult::Unknown
+    }
+
     /// Removes all that names the step with the cause.
     pub fn hide_step(&mut self) {
         if let Some(step) = &mut self.step {

@@ -136,7 +136,9 @@ fn no_repair_doubles_in_silence_what_the_original_may_have_repaired() {
     }
     assert_eq!(["bill", "pay", "sync"].map(|job| site.started(job).len()), [1, 0, 1]);
 
-    site.client().ok("run repeat bill --unknown");
+    let advice = site.why("bill", due)["advice"].to_string();
+    let command = advice.split('`').find_map(|part| part.strip_prefix("chrono-flow ").filter(|it| it.starts_with("run repeat")));
+    site.client().ok(command.unwrap());
     site.wait_starts("bill", 2);
 }
 

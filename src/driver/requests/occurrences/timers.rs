@@ -88,7 +88,7 @@ pub(super) async fn repeat(
         let mut planned = Vec::new();
         for family in families {
             let Some(own) = family.of(job) else { continue };
-            if (own.result == OccurrenceResult::Unknown || own.may_be_repaired) && !takes_unknown {
+            if own.may_be_done() && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now).await));

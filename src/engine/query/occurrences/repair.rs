@@ -135,7 +135,7 @@ impl Planner<'_> {
         let selections = action.select(&flow);
         if let RepairAction::MarkDone { jobs, .. } = &action {
             let starts_steps = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !jobs.contains(&step.job));
-            if starts_steps && (root.result == OccurrenceResult::Unknown || root.may_be_repaired) {
+            if starts_steps && root.may_be_done() {
                 return Err(Objection::StepsMayHaveRun);
             }
         }
