@@ -13,6 +13,8 @@ pub enum Obstacle {
     WorkerAway { worker: WorkerId, root: String },
     /// A step would refuse the same value again.
     ValueRefused { step: String, parameter: String },
+    /// A roll-back may have undone the parts of this step that a resume would keep.
+    RolledBack { step: String },
 }
 
 impl Obstacle {
@@ -28,6 +30,9 @@ impl Obstacle {
         // After a final step, the step that writes the value may not be the first that must run again.
         if flow.has_run_final_step() {
             return None;
+        }
+        if let Some(step) = flow.rolled_back_fan_out() {
+            return Some(Obstacle::RolledBack { step: step.job_name.clone().unwrap_or_else(|| "STEP".to_owned()) });
         }
         let failed = later.iter().filter_map(|step| step.run.as_ref()).filter(|run| run.state == RunState::Failed && run.error.is_some());
         failed.take(STEPS_READ_MAX).find_map(|run| {
@@ -47,6 +52,11 @@ impl Obstacle {
             Obstacle::ValueRefused { step, parameter } => format!(
                 "In a resume, `{step}` would refuse its parameter `{parameter}` again. Change the rule, or name the step that writes the \
                  value: `chrono-flow run resume {run} --from STEP`."
+            ),
+            Obstacle::RolledBack { step } => format!(
+                "A step with `on: failure` may have undone the parts that have succeeded. To run all parts again: \
+                 `chrono-flow run resume {run} {}`.",
+                flag("--from", step)
             ),
         }
     }

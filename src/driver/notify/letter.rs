@@ -5,14 +5,14 @@ use url::form_urlencoded::byte_serialize;
 use uuid::Uuid;
 
 use chrono_flow_engine::absence;
-use chrono_flow_ledger::{About, Ledger, Message, Remark};
+use chrono_flow_ledger::{About, Group, Ledger, Message, Remark};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
 use chrono_flow_model::trouble::some_names;
-use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, Trigger, UnixMs};
+use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, On, Run, RunState, TargetKind, Trigger, UnixMs};
 use std::collections::BTreeSet;
 
 use super::work::{Work, timers_in_words};
@@ -167,7 +167,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
-        Some(id) if ledger.group(id).is_some_and(|flow| flow.members.iter().any(|step| step.stage().is_final())) => Some(format!(
+        Some(id) if ledger.group(id).is_some_and(|flow| may_undo_work(ledger, flow)) => Some(format!(
             " Once all steps have ended, name the first one that must run again: chrono-flow run resume {} --from STEP",
             run.id
         )),
@@ -190,6 +190,14 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             None => format!(" To run it for that time: chrono-flow run repeat {}", run.id),
         }),
     }
+}
+
+/// Whether a final step, or the roll-back of a failed fan-out, can undo work that a plain resume would keep.
+fn may_undo_work(ledger: &Ledger, flow: &Group) -> bool {
+    let edges = flow.members.iter().flat_map(|step| &step.after).filter(|edge| edge.on == On::Failure);
+    let mut failed = edges.filter_map(|edge| flow.members.get(edge.step as usize)).filter(|step| !step.has_succeeded());
+    flow.members.iter().any(|step| step.stage().is_final())
+        || failed.any(|step| ledger.job(step.job).is_some_and(|job| job.spec.fan_out.is_some()))
 }
 
 pub fn letter(message: &Message, background: &Background) -> Letter {

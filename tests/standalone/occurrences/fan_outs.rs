@@ -6,6 +6,23 @@ use super::site::{NEVER, Site, assert_has, past_days};
 use crate::server::eventually;
 
 #[test]
+fn after_the_roll_back_of_a_fan_out_all_advice_runs_all_its_parts() {
+    let site = Site::new("{name: sum, fan_out: {shards: 2}, notify: {to: [ops]}}\n{name: undo, after: [{job: sum, on: failure}]}");
+    site.set("sum.1", "fail");
+    let due = site.run_to("sum", "failed");
+    site.clear("sum.1", "fail");
+    let run = site.run_id("sum", due);
+    let command = format!("run resume {run} --from sum");
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "--from STEP");
+    assert_has(&site.why("sum", due)["advice"], &command);
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
+    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
+
+    site.client().ok(&format!("{command} --wait"));
+    assert_eq!(["sum.0", "sum.1", "undo"].map(|command| site.started(command).len()), [2, 2, 1]);
+}
+
+#[test]
 fn a_resumed_shard_waits_for_the_same_shard_of_a_newer_run() {
     let site = Site::new("{name: sum, overlap: skip, fan_out: {shards: 2}, parameters: {WHO: null}, notify: {to: [ops]}}");
     site.set("sum.1", "fail");

@@ -10,8 +10,12 @@ use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, 
 
 use super::forms::RepairPage;
 
-/// The names of the final steps that have run. With any, a resume needs its first step.
-pub fn final_steps_run(flow: &Flow) -> Vec<String> {
+/// Whether a step may have undone work that a plain resume would keep.
+pub fn needs_first_step(flow: &Flow) -> bool {
+    !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some()
+}
+
+fn final_steps_run(flow: &Flow) -> Vec<String> {
     let has_run = |step: &Step| match &step.run {
         Some(run) => Verdict::of_run(run).result.has_run(),
         None => step.state.is_some_and(|state| Verdict::of_try(state, None, false).result.has_run()),
@@ -41,7 +45,7 @@ pub fn choice(page: &RepairPage, flow: Option<&Flow>, clock: &Clock) -> Markup {
 fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Markup {
     let finals = flow.map(final_steps_run).unwrap_or_default();
     match flow {
-        Some(flow) if flow.is_resumable && finals.is_empty() => {
+        Some(flow) if flow.is_resumable && !needs_first_step(flow) => {
             let left = Vec::from_iter(starts(flow).filter(|run| own_verdict(page, run).has_work_left()).map(|run| run.job_name.clone()));
             html! {
                 p {
@@ -56,6 +60,12 @@ fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Ma
                 p {
                     (plural(finals.len(), "The final step ", "The final steps ")) b { bdi { (listed(finals.iter().cloned())) } }
                     " ran, and may have undone earlier steps. Begin with the first step whose work is gone."
+                }
+            }
+            @if let Some(step) = flow.rolled_back_fan_out() {
+                p {
+                    "A step with " code { "on: failure" } " ran, and may have undone the parts of "
+                    b { bdi { (step.job_name.as_deref().unwrap_or("a hidden step")) } } " that have succeeded. Begin with that step to run all parts again."
                 }
             }
             (first_step(page, flow))

@@ -6,5 +6,5 @@ pub mod cells;
 mod choice;
 mod forms;
 
-pub use choice::{choice, final_steps_run};
+pub use choice::{choice, needs_first_step};
 pub use forms::{RepairPage, mark_done, repeat};

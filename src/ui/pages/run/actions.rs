@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::pages::backfills;
 use crate::pages::occurrences::due;
-use crate::pages::repair::final_steps_run;
+use crate::pages::repair::needs_first_step;
 use crate::time::Clock;
 use crate::widgets::{button, icon};
 use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, Trigger};
@@ -27,7 +27,7 @@ fn main_repair(page: &RunPage) -> Option<Main> {
     match page.step().map(|(flow, ..)| flow) {
         Some(flow) if flow.is_resumable => {
             let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
-            Some(if counts && final_steps_run(flow).is_empty() { Main::Resume } else { Main::Choose })
+            Some(if counts && !needs_first_step(flow) { Main::Resume } else { Main::Choose })
         }
         _ if page.job.is_none() => None,
         Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),
