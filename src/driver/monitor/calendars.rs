@@ -1,11 +1,11 @@
-//! Finds the calendars that end, and the jobs whose calendar is missing.
+//! Finds the calendars that end, the jobs whose calendar is missing, and the backfills that have stopped.
 
 use serde::Deserialize;
 
 use chrono_flow_engine::query::troubles::trouble;
 use chrono_flow_ledger::{Ledger, PackedJob};
 use chrono_flow_model::limits::{CALENDAR_WARNING_DAYS, DAY_MS};
-use chrono_flow_model::{Date, JobId, Trouble, UnixMs};
+use chrono_flow_model::{Backfill, Date, JobId, Trouble, UnixMs};
 
 /// The name of each calendar with `valid_until`, that day, and its end in UTC.
 pub(super) fn ends(ledger: &Ledger) -> impl Iterator<Item = (&str, Date, UnixMs)> {
@@ -21,6 +21,21 @@ pub(super) fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Tro
             .about(name)
             .means("After that day, only its `weekdays` count, so its jobs also run on holidays.")
             .advise("Add the next holidays, and set a later `valid_until`. If no job needs the calendar, delete it.")
+    })
+}
+
+/// A backfill reports its failures only at its end, so nobody would hear of one that never ends.
+pub(super) fn stopped_backfills(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Trouble> {
+    ledger.open_backfills().filter_map(move |open| {
+        let Backfill { id, job_id, total, succeeded, failed, .. } = open.progress;
+        let job = ledger.packed_job(job_id)?;
+        let cause = open.progress.unasked_pause(ledger.is_paused(job, now))?;
+        let name = job.head().name.to_owned();
+        let found = trouble("backfill_stopped", &format!("a backfill of `{name}` has stopped, because {cause}"))
+            .about(id)
+            .means(&format!("{succeeded} of its {total} times have succeeded, and {failed} have failed. It does not go on by itself."))
+            .concerns("a backfill has stopped", [name]);
+        Some(found.advise_command("Cancel it, or pause it on purpose. To go on", &format!("backfill resume {id}")))
     })
 }
 

@@ -182,6 +182,7 @@ impl EngineState {
         found.extend(crate::secrets::upkeep::unreadable(&seals).map(|trouble| Trouble { since: now, ..trouble }));
         found.extend(target_health::troubles(ledger, now));
         found.extend(super::calendars::troubles(ledger, now).map(|trouble| Trouble { since: now, ..trouble }));
+        found.extend(super::calendars::stopped_backfills(ledger, now).map(|trouble| Trouble { since: now, ..trouble }));
         found.extend(self.job_health.broken_ties.locked().iter().map(|trouble| Trouble { since: now, ..trouble.clone() }));
         found.extend(aging.into_iter().map(|trouble| Trouble { since: now, ..trouble }));
         self.trouble_facts.since.locked().date(&mut found);

@@ -132,3 +132,19 @@ pub struct Backfill {
     /// When its last run ended. null: it has not ended.
     pub ended_at: Option<UnixMs>,
 }
+
+impl Backfill {
+    /// Follows the name of the person in `cause`. The released format has no other sign of the kind of a pause.
+    #[doc(hidden)]
+    pub const PAUSED_BY_HAND: &str = " paused it";
+    #[doc(hidden)]
+    pub const PAUSED_WITH_JOB: &str = "its job or folder was paused";
+
+    /// The cause of a pause that nobody is asking for.
+    #[doc(hidden)]
+    pub fn unasked_pause(&self, is_job_paused: bool) -> Option<&str> {
+        let cause = self.cause.as_deref().filter(|_| self.state == BackfillState::Paused)?;
+        let is_asked = cause.ends_with(Backfill::PAUSED_BY_HAND) || is_job_paused && cause == Backfill::PAUSED_WITH_JOB;
+        (!is_asked).then_some(cause)
+    }
+}

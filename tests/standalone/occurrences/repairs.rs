@@ -247,6 +247,28 @@ fn a_rename_into_a_paused_folder_stops_the_queue_and_the_backfill() {
 }
 
 #[test]
+fn a_backfill_that_a_pause_of_its_folder_has_left_behind_is_a_trouble() {
+    let site = Site::new("{name: a/past}");
+    let days = past_days(&site, "a/past", 1);
+    site.set("a/past", "hold");
+    let backfill = site.start_backfill("a/past", &days, "missing");
+    site.wait_starts("a/past", 1);
+    let trouble = || site.admin.get("/cluster")["troubles"].as_array()?.iter().find(|it| it["code"] == "backfill_stopped").cloned();
+    site.admin.send(&format!("POST {backfill}/pause"), json!({}), 200);
+    assert_eq!(trouble(), None, "somebody has asked for that");
+    site.admin.send(&format!("POST {backfill}/resume"), json!({}), 200);
+    site.pause("a");
+    site.clear("a/past", "hold");
+    assert_eq!(trouble(), None, "the folder is still paused");
+    site.unpause("a");
+
+    let stopped = eventually("it is a trouble", trouble);
+    site.client().ok(stopped["action"].as_str().unwrap().rsplit_once("chrono-flow ").unwrap().1);
+    site.wait_backfill(&backfill);
+    assert_eq!((site.started("a/past"), trouble()), (days.to_vec(), None));
+}
+
+#[test]
 fn an_edit_of_a_paused_folder_pauses_no_backfill() {
     let site = Site::new("{name: a/past}");
     let days = past_days(&site, "a/past", 1);

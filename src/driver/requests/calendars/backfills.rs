@@ -114,7 +114,7 @@ pub async fn steer(engine: &EngineHandle, id: RunId, action: BackfillAction, req
     let inner = &engine.inner;
     inner.catch_up().await;
     let (name, cause) = match action {
-        BackfillAction::Pause => ("pause_backfill", Some(format!("{} paused it", requester.author))),
+        BackfillAction::Pause => ("pause_backfill", Some(format!("{}{}", requester.author, Backfill::PAUSED_BY_HAND))),
         BackfillAction::Resume => ("resume_backfill", None),
         BackfillAction::Cancel => ("cancel_backfill", Some(format!("{} cancelled it", requester.author))),
     };

@@ -134,7 +134,7 @@ impl Ledger {
     pub(crate) fn stop_backfills(&mut self, turn: &mut Turn, at: UnixMs, job: JobId, reason: Reason) {
         let (state, cause) = match reason {
             Reason::Deleted => (BackfillState::Cancelled, "its job was deleted"),
-            _ => (BackfillState::Paused, "its job or folder was paused"),
+            _ => (BackfillState::Paused, Backfill::PAUSED_WITH_JOB),
         };
         let going_on = self.backfills_of(job).filter(|open| ![state, BackfillState::Cancelled].contains(&open.progress.state));
         for id in going_on.map(|open| open.progress.id).collect::<Vec<_>>() {
