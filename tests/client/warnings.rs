@@ -48,6 +48,9 @@ fn cases() -> Value {
         ["deadline_too_early", {"command": "x", "schedule": "@daily", "jitter_s": 900, "notify": {"finish_by": "00:10"}}, {"jitter_s": 60}],
         ["not_on_same_worker", {"command": "x", "after": ["load"], "worker_selector": {"gpu": "yes"}}, {"after": ["monthly"]}],
         ["idle_hides_failure", {"command": "x", "idle_exit_codes": [3], "retry": {"max_attempts": 2}}, {"retry": {"max_attempts": 1}}],
+        ["last_success_unset", {"command": "export --from ${CHRONO_FLOW_LAST_SUCCESS_AT:-2026}"}, {"overlap": "skip"}],
+        ["last_success_unset", {"command": "x $CHRONO_FLOW_LAST_SUCCESS_AT", "after": ["load"], "overlap": "skip"}, {"command": "x"}],
+        ["last_success_unset", {"http": expanded("${CHRONO_FLOW_LAST_SUCCESS_AT}")}, {"http": expanded("${CHRONO_FLOW_DATE}")}],
         ["edges_exclude", {"command": "x", "after": [failure("import"), failure("load")]}, {"after": ["import", failure("load")]}],
     ])
 }

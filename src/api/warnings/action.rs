@@ -240,11 +240,16 @@ fn unused_proxy(spec: &JobSpec, request: &HttpRequest) -> Option<Warning> {
     Some(Code::ProxyUnused.warn(text, remedy).at("env"))
 }
 
+/// All texts of a job that can be a script.
+pub fn script_texts(spec: &JobSpec) -> impl Iterator<Item = &str> {
+    let arguments = spec.container.iter().flat_map(|container| &container.args);
+    spec.command.iter().chain(spec.exec.iter().flatten()).chain(arguments).chain(&spec.stdin).map(|text| &**text)
+}
+
 /// Whether a command asks the clock for the date, and never names its due time.
 pub fn reads_clock(spec: &JobSpec) -> bool {
-    let arguments = || spec.container.iter().flat_map(|container| &container.args);
-    let texts = || spec.command.iter().chain(spec.exec.iter().flatten()).chain(arguments()).chain(&spec.stdin);
-    texts().any(|text| calls_date(text)) && !texts().any(|text| text.contains(DATE_VARIABLE) || text.contains("CHRONO_FLOW_SCHEDULED_AT"))
+    let texts = || script_texts(spec);
+    texts().any(calls_date) && !texts().any(|text| text.contains(DATE_VARIABLE) || text.contains("CHRONO_FLOW_SCHEDULED_AT"))
 }
 
 fn calls_date(script: &str) -> bool {

@@ -3,6 +3,7 @@
 //! - `action`: those in a command or a request. `script` splits a command for it, and `passwords` finds secrets in it.
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
 //! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
+//! - `last_success`: uses of `CHRONO_FLOW_LAST_SUCCESS_AT` where it has no value.
 //! - `parameters`: one that may be missing in a path. `expansion`: those of a request. `container`: those of an image and its arguments.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
@@ -11,6 +12,7 @@ mod action;
 mod container;
 mod deadline;
 mod expansion;
+mod last_success;
 mod parameters;
 mod passwords;
 mod script;
@@ -43,6 +45,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     all.extend(ties::not_on_same_worker(spec, around));
     all.extend(ties::files_not_shared(spec, around));
     all.extend(ties::excluding_edges(spec, around));
+    all.extend(last_success::warning(spec, around));
     all.extend(deadline::warning(job, around, now));
     all.retain(|warning| !warning.is_among(&spec.ignore_warnings));
     all

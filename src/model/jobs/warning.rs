@@ -39,6 +39,7 @@ pub enum Code {
     NotOnSameWorker,
     FilesNotShared,
     IdleHidesFailure,
+    LastSuccessUnset,
     DeadlineUnused,
     DeadlineTooEarly,
     RunsNowhere,
