@@ -77,6 +77,9 @@ fn line(mut rest: impl Iterator<Item = String>, job: &mut Carried) -> Result<Lin
     if prefixes.contains(['+', '!']) && job.fields.get("user").is_some_and(|user| user != "root") {
         job.note(format!("systemd runs {} as root (`+` or `!`). Here it runs as `user`.", for_shell(program)));
     }
+    if !program.contains('/') && job.fields.get("env").is_some_and(|env| env["PATH"].is_string()) {
+        job.note(format!("systemd searches {} in its own folders. Here `PATH` counts, so write the whole path.", for_shell(program)));
+    }
     let mut words = vec![Word::Text(program.to_owned())];
     words.extend(rest.filter_map(|word| if prefixes.contains(':') { Some(Word::Text(word)) } else { argument(&word, job) }));
     Ok(Line { words, may_fail: prefixes.contains('-') })

@@ -157,6 +157,14 @@ fn every_setting_is_converted_or_reported() {
 }
 
 #[test]
+fn a_program_that_the_path_of_the_job_may_hide_gets_a_note() {
+    for (settings, has_note) in [("tar\nEnvironment=PATH=/opt", true), ("/bin/tar\nEnvironment=PATH=/opt", false), ("tar", false)] {
+        let notes = only(of_service(format!("ExecStart={settings}\n"))).notes;
+        assert_eq!(notes.iter().any(|note| note.contains("write the whole path")), has_note, "{settings}");
+    }
+}
+
+#[test]
 fn the_settings_of_a_timer_are_carried_over() {
     let import = of_timer("OnBootSec=15min\nOnUnitActiveSec=1d\nPersistent=maybe\n");
     assert_eq!((import.jobs.len(), &import.jobs[0].fields["schedule"]), (1, &json!("@every 86400s")));
