@@ -47,6 +47,8 @@ pub struct BackupStart {
     pub at: UnixMs,
     /// The content of a file with the cluster secret.
     pub secret: Vec<u8>,
+    /// The backfills that had not ended. The backup knows of all their runs before the cursor.
+    pub backfills: Vec<Backfill>,
 }
 
 /// The values for `/metrics`.

@@ -17,7 +17,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::backup::{Head, Unfinished, Writer};
 use chrono_flow_api::views::cluster::Resumed;
-use chrono_flow_model::BackfillState;
+use chrono_flow_model::{Backfill, BackfillState};
 use chrono_flow_platform::commit;
 use chrono_flow_store::transfer::Dump;
 
@@ -39,7 +39,7 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
         created_at: start.at,
         has_output,
         secret: start.secret,
-        unfinished: unfinished(&context),
+        unfinished: unfinished(&context, start.backfills),
     };
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
@@ -65,8 +65,8 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-fn unfinished(context: &Context) -> Vec<Unfinished> {
-    let open = context.engine.backfills(None).into_iter().filter(|it| matches!(it.state, BackfillState::Running | BackfillState::Paused));
+fn unfinished(context: &Context, backfills: Vec<Backfill>) -> Vec<Unfinished> {
+    let open = backfills.into_iter().filter(|it| matches!(it.state, BackfillState::Running | BackfillState::Paused));
     let backfills =
         open.map(|it| Unfinished::Backfill { job: it.job_name, from: it.cursor, until: it.until, only: it.only, failed: it.failed });
     let behind = context.engine.notifications().targets.into_iter().filter(|(_, _, state)| state.waiting > 0);
