@@ -75,11 +75,13 @@ impl Letter {
             let is_old = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end <= restored.backup_at);
             is_old && !ledger.is_repaired(run.job_id, run.scheduled_at)
         };
-        if !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup) {
+        let may_be_repaired =
+            !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup);
+        if may_be_repaired {
             self.text += &format!(" {MAY_BE_REPAIRED}");
         }
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            self.text.extend(advice(ledger, run, self.occurrences.first()));
+            self.text.extend(advice(ledger, run, self.occurrences.first(), may_be_repaired));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         if self.is_good {
@@ -135,7 +137,7 @@ impl Letter {
 }
 
 /// The next step for the reader. A message can wait, so this goes by the ledger as it is now.
-fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
+fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool) -> Option<String> {
     if work.is_some_and(|work| work.without_run().is_some()) {
         return None;
     }
@@ -165,6 +167,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             if ledger.is_step(run.job_id) { " One repair serves the whole flow, so see first whether it has had one." } else { "" };
         return Some(format!(" Check its work.{shared} To run all of it again: {repair}"));
     }
+    let repeat = format!("chrono-flow run repeat {}{}", run.id, if may_be_repaired { " --unknown" } else { "" });
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
         Some(id) if ledger.group(id).is_some_and(|flow| may_undo_work(ledger, flow)) => Some(format!(
@@ -178,7 +181,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
             // The steps before it have succeeded.
             let is_step = run.flow.as_ref().is_some_and(|place| place.step > 0);
             let from = if is_step { format!(" --from {}", run.job_id) } else { String::new() };
-            Some(format!(" To run it again for the same time: chrono-flow run repeat {}{from}", run.id))
+            Some(format!(" To run it again for the same time: {repeat}{from}"))
         }
         None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
         None => Some(match run.skipped_from {
@@ -187,7 +190,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
                 run.job_id,
                 run.scheduled_at.plus_secs(1)
             ),
-            None => format!(" To run it for that time: chrono-flow run repeat {}", run.id),
+            None => format!(" To run it for that time: {repeat}"),
         }),
     }
 }

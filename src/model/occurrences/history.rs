@@ -77,7 +77,9 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
     let strays = runs.iter().filter(|run| run.flow.is_none() && run.key.is_none() && edges.has_parents(run.job_id));
     let strays = BTreeSet::from_iter(strays.map(|run| (run.job_id, run.scheduled_at)));
     let repairs = runs.iter().filter(|run| run.flow.is_some() && strays.contains(&(run.job_id, run.scheduled_at)) && counts(run));
-    let repaired = BTreeSet::from_iter(repairs.filter(|run| is_repair(run)).map(|run| (run.job_id, run.scheduled_at)));
+    let repaired = BTreeSet::from_iter(
+        repairs.filter(|run| is_repair(run) && run.reason != Some(Reason::Unknown)).map(|run| (run.job_id, run.scheduled_at)),
+    );
     let has_stray_parts = runs.iter().any(Run::is_stray_part);
     let wholes = runs.iter().filter(|run| has_stray_parts && !run.is_part() && run.reason != Some(Reason::Unknown));
     let wholes = BTreeSet::from_iter(wholes.map(|run| (run.job_id, run.scheduled_at)));
@@ -108,7 +110,9 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
             }
         }
         let has_own_run = |job: JobId| runs.iter().any(|(_, run)| run.job_id == job && (!run.is_part() || run.is_stray_part()));
-        occurrences.retain(|it| !strays.contains(&(it.job_id, it.due_at)) || has_own_run(it.job_id));
+        // A stray knows more than the row that a backup has left in its flow.
+        let is_placeholder = |it: &Occurrence| !has_own_run(it.job_id) || it.flow_id.is_some() && it.cause == Some(Cause::Restored);
+        occurrences.retain(|it| !(strays.contains(&(it.job_id, it.due_at)) && is_placeholder(it)));
         if let Some(line) = counting {
             line.add_steps(&mut occurrences);
         }
@@ -220,7 +224,8 @@ impl<'a> Line<'a> {
 
     /// The line with the highest rank gives the result: an open one, the last that has started, the fire itself, or the first repair.
     fn rank(&self) -> (u8, Option<i64>, bool, Option<u32>) {
-        let repairs = self.runs.iter().filter(|run| is_repair(run));
+        // A repair that has outlived its ledger has lost its round with its flow.
+        let repairs = self.runs.iter().filter(|run| is_repair(run) || matches!(run.trigger, Trigger::Resume | Trigger::Repeat));
         let repaired_at =
             repairs.filter_map(|run| run.flow.as_ref().map(|place| place.released_at).or(run.decided_at).or(run.finished_at)).max();
         let any = |is_so: fn(&Run) -> bool| self.runs.iter().any(|run| is_so(run));

@@ -18,6 +18,15 @@ pub struct Setting<V: ?Sized, W> {
     pub(super) value: PhantomData<V>,
 }
 
+// A derived one would ask the same of the value.
+impl<V: ?Sized, W: Copy> Copy for Setting<V, W> {}
+
+impl<V: ?Sized, W: Copy> Clone for Setting<V, W> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
 /// Any kind of setting, without its types.
 pub type AnySetting = Setting<str, Option<Users>>;
 

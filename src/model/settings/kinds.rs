@@ -12,7 +12,7 @@ use crate::trouble::Finding;
 use crate::worker::Absence;
 use crate::{
     AccessRule, Accounts, Announcements, Backfill, CalendarRevision, Folder, Invitation, InvitedWorker, JobId, Lock, Move, Permit, Policy,
-    Revision, RunId, SkipOrder, Target, Token, Trigger, UnixMs,
+    Revision, Run, RunId, SkipOrder, Target, Token, Trigger, UnixMs,
 };
 
 use super::definition::{AnySetting, Backup, Document, Right, Server, Setting, Users};
@@ -144,6 +144,8 @@ kinds! {
     MOVE: Move = "moved run", level: CALENDARS, backup: Backup::Whole, Server {}
     /// The runs that are open during a backup. It exists only for a short time.
     OPEN_RUNS: Vec<RunAtBackup> = "runs at backup", level: 2, backup: Backup::NotImported, Server {}
+    /// Whole rows for the open work that `OPEN_RUNS` can't describe. It exists as long as that.
+    OPEN_ROWS: Vec<Run> = "rows at backup", level: 2, backup: Backup::NotImported, Server {}
     /// The backfills that were open at the last backup. The key is empty. A new field of theirs needs a default.
     OPEN_BACKFILLS: Vec<Backfill> = "backfills at backup", level: 2, backup: Backup::Whole, Server {}
     /// The end of the oldest run whose message was still waiting at the last backup. The key is empty.

@@ -1,7 +1,7 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
 //! `site` is their server. The topics are `alarms`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`,
-//! `parameters`, `repairs`, `restarts`, `steering`, `timers` and `unknown`. `promises` has a random history.
+//! `parameters`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`. `promises` has a random history.
 
 mod alarms;
 mod days;
@@ -16,6 +16,7 @@ mod parameters;
 mod promises;
 mod repairs;
 mod restarts;
+mod restored_repairs;
 mod site;
 mod steering;
 mod timers;

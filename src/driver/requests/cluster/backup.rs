@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
+
 use crate::requests::audit::BACKUP;
 use crate::state::peers::keys;
 use crate::state::shared::{EngineHandle, EngineState};
@@ -11,7 +13,7 @@ use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX};
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_ledger::{About, Lane, Ledger};
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::settings::{OPEN_BACKFILLS, OPEN_RUNS, UNTOLD_SINCE};
+use chrono_flow_model::settings::{OPEN_BACKFILLS, OPEN_ROWS, OPEN_RUNS, Server, Setting, UNTOLD_SINCE};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{Step, TimerBatch, TimersWritten};
 
@@ -39,13 +41,14 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
     let at = ledger.watermark().clamp(earliest, inner.settings.staged_up_to(now));
     note_untold(inner, &ledger).await?;
     list_backfills(inner, &ledger, now).await?;
+    let backfills = Vec::from_iter(ledger.open_backfills().map(|open| open.progress.clone()));
     list_open_runs(engine, ledger, at).await?;
     let asked = inner.shared.ledger();
     let recorded = async {
         while !is_recorded(inner, &asked, &secret).await? {
             tokio::time::sleep(LOOK).await;
         }
-        Ok(BackupStart { at, secret: secret.to_file_bytes() })
+        Ok(BackupStart { at, secret: secret.to_file_bytes(), backfills })
     };
     let behind = |_| EngineError::Unavailable(format!("the database has not caught up within {} s", RECORDER_WAIT.as_secs()));
     tokio::time::timeout(RECORDER_WAIT, recorded).await.map_err(behind)?
@@ -75,20 +78,28 @@ async fn list_backfills(inner: &EngineState, ledger: &Ledger, now: UnixMs) -> Re
 }
 
 async fn list_open_runs(engine: &EngineHandle, ledger: Ledger, at: UnixMs) -> Result<(), EngineError> {
-    let inner = engine.inner.clone();
-    let mut runs = inner.look(ledger, move |ledger| open_runs::list(ledger, at)).await;
+    let inner = &engine.inner;
+    let (mut runs, (rows, is_whole)) = inner.look(ledger, move |ledger| (open_runs::list(ledger, at), open_runs::whole_rows(ledger))).await;
     if runs.len() > LISTED_MAX {
         log::warn!("{} runs have not ended. The backup names the oldest {LISTED_MAX} of them", runs.len());
         runs.truncate(LISTED_MAX);
     }
-    let put = |runs| inner.put(OPEN_RUNS, "", runs, &Requester::default());
-    let delete = put(None)?;
-    inner.keep(vec![put(Some(&runs).filter(|runs| !runs.is_empty()))?]).await?;
-    let listed = inner.shared.current().setting(OPEN_RUNS.name, "").cloned();
+    if !is_whole {
+        log::warn!("the backup has no room for all open repairs and parameters of open runs. It keeps {} of them", rows.len());
+    }
+    keep_briefly(inner, OPEN_RUNS, runs).await?;
+    keep_briefly(inner, OPEN_ROWS, rows).await
+}
+
+async fn keep_briefly<T: Serialize>(inner: &Arc<EngineState>, kind: Setting<Vec<T>, Server>, list: Vec<T>) -> Result<(), EngineError> {
+    let delete = inner.put(kind, "", None, &Requester::default())?;
+    inner.keep(vec![inner.put(kind, "", Some(&list).filter(|list| !list.is_empty()), &Requester::default())?]).await?;
+    let listed = inner.shared.current().setting(kind.name, "").cloned();
+    let inner = inner.clone();
     tokio::spawn(async move {
         tokio::time::sleep(LIST_KEPT).await;
         // A later backup may have its own list by now. If this one stays, the next backup replaces it.
-        if listed.zip(inner.shared.current().setting(OPEN_RUNS.name, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
+        if listed.zip(inner.shared.current().setting(kind.name, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
             let _ = inner.keep(vec![delete]).await;
         }
     });

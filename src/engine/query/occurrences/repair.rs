@@ -134,8 +134,16 @@ impl Planner<'_> {
         }
         let selections = action.select(&flow);
         if let RepairAction::MarkDone { jobs, .. } = &action {
-            let starts_steps = flow.members.iter().zip(&selections).any(|(step, it)| it.is_selected() && !jobs.contains(&step.job));
-            if starts_steps && root.may_be_done() {
+            let others = || flow.members.iter().zip(&selections).filter(|(step, _)| !jobs.contains(&step.job));
+            let has_work_left =
+                others().any(|(step, _)| !step.stage().is_final() && !self.is_done(step.job) && !self.is_needless(step.job));
+            // A clean-up runs after each repair anyway. But a roll-back would undo what the original has repaired.
+            let does_work = |step: &Member| match step.after.first().map(|edge| edge.on) {
+                Some(On::FlowEnd) => false,
+                Some(On::FlowFailure) => has_work_left,
+                _ => true,
+            };
+            if root.may_be_done() && others().any(|(step, it)| it.is_selected() && does_work(step)) {
                 return Err(Objection::StepsMayHaveRun);
             }
         }

@@ -118,6 +118,8 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
     // The backfill of a lost ledger has no id.
     let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));
     let is_manual = is_by_hand && backfill.is_none();
+    // The repair of a lost ledger was for a whole flow, or may have been.
+    let is_repair = matches!(row.trigger, Trigger::Resume | Trigger::Repeat);
     let has_steps = ledger.had_steps_at(job, due);
     let key = ledger.key_of(source).map(Arc::from).or_else(|| undone_key(ledger, &row));
     // The history has its key, and the digest is counted from there. No repeat of the timer could end a trouble of the schedule.
@@ -129,7 +131,7 @@ fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_
         key,
         origin: backfill.map_or(Origin::Live, Origin::Backfill),
         is_manual,
-        is_partial: is_manual && (ledger.children_of(job).next().is_some() || ledger.is_step(job)),
+        is_partial: is_manual && !is_repair && (ledger.children_of(job).next().is_some() || ledger.is_step(job)),
         // The late success of a root whose flow is no longer kept (PROTOCOL F3).
         ..Work::of(row, if has_steps && !is_manual && verdict == Verdict::DONE { Verdict::NO_RECORD } else { verdict }, at)
     };
