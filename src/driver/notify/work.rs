@@ -92,6 +92,7 @@ impl Work {
             Remark::Inherited => Some("This began before an upgrade or a restore, and the job has not recovered."),
             Remark::TimersDone => Some("All its timers and deliveries that were not done have been repeated, or marked as done."),
             Remark::TimersDismissed(_) => Some("Somebody has given up its timers and deliveries that were not done. They stay undone."),
+            Remark::Backfill { times, .. } if times.is_empty() => Some("They failed before an upgrade. `job history` lists them."),
             Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } | Remark::Deadline(_) | Remark::Timers(..) => None,
         }
     }

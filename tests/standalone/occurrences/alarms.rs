@@ -141,6 +141,24 @@ fn a_backfill_reports_its_failures_once_and_opens_no_alarm() {
 }
 
 #[test]
+fn a_backfill_also_reports_its_failures_from_before_an_upgrade() {
+    let mut site = Site::with_variables("{name: sync, notify: {to: [ops]}}", &[("CHRONO_FLOW_LEVEL_MAX", "6")]);
+    let days = past_days(&site, "sync", 1);
+    ["fail", "hold"].into_iter().for_each(|switch| site.set("sync", switch));
+    let backfill = site.start_backfill("sync", &days, "missing");
+    site.wait_starts("sync", 1);
+    site.admin.send(&format!("POST {backfill}/pause"), json!({}), 200);
+    site.clear("sync", "hold");
+    eventually("the first day has failed", || (site.admin.get(&backfill)["failed"] == 1).then_some(()));
+    site.clear("sync", "fail");
+    site.server.stop();
+    site.start_again();
+    eventually("the level has risen", || (site.admin.get("/cluster")["level"] != 6).then_some(()));
+    site.admin.send(&format!("POST {backfill}/resume"), json!({}), 200);
+    assert_has(site.hears("ops", &["sync failure"]), "left 1 time undone");
+}
+
+#[test]
 fn a_backfill_ends_an_alarm_only_with_the_newest_failed_time() {
     let site = Site::new("{name: sync, notify: {to: [ops]}}");
     site.set("sync", "fail");

@@ -51,8 +51,12 @@ pub struct Site {
 /// The server and its settings.
 impl Site {
     pub fn new(yaml: &str) -> Site {
+        Site::with_variables(yaml, &[])
+    }
+
+    pub fn with_variables(yaml: &str, variables: &[(&str, &str)]) -> Site {
         let place = Place::new();
-        let server = place.start_with(FLAGS, &[]);
+        let server = place.start_with(FLAGS, variables);
         let site = Site { admin: Caller::admin(&server), server, place, inboxes: RefCell::default() };
         for name in ["ops", "team"] {
             site.inboxes.borrow_mut().insert(name, (site.target(name, "webhook"), 0));

@@ -29,6 +29,13 @@ pub(crate) fn at_rise(ledger: &mut Ledger) {
             ledger.work.before_retry.insert(retry.id, Arc::new(row));
         }
     }
+    // Level 6 has only counted the failures of a backfill.
+    for backfill in Vec::from_iter(ledger.open_backfills().map(|open| open.progress.clone()).filter(|it| it.failed > 0)) {
+        let run = failed_row(ledger, backfill.job_id, backfill.id, backfill.from);
+        let report = Report { detail: Detail::of(Verdict::of_run(&run)), run: Arc::new(run), is_partial: false };
+        let remark = Remark::Backfill { count: backfill.failed, times: Vec::new() };
+        ledger.work.of_backfills.insert((backfill.id, backfill.job_id), Arc::new(report.with(remark)));
+    }
     for (id, flow) in Vec::from_iter(ledger.open_flows().map(|(id, flow)| (id, flow.clone()))) {
         let round = ledger.flows.round_mut(id);
         round.has_run = flow.ends().any(|end| end.verdict().result.has_run());

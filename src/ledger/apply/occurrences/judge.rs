@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::turn::Turn;
 use crate::command::Effect;
-use crate::occurrences::Remark;
+use crate::occurrences::{Remark, Report};
 use crate::state::Ledger;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, UnixMs, Verdict};
@@ -134,12 +134,16 @@ fn keep_for_report(ledger: &mut Ledger, backfill: RunId, work: &Work) {
     if ledger.open_backfill(backfill).is_none() || !ledger.has_targets() {
         return;
     }
-    let first = work.report(ledger).with(Remark::Backfill { count: 0, times: Vec::new() });
-    let report = ledger.work.of_backfills.entry((backfill, work.job())).or_insert_with(|| Arc::new(first));
-    if let Some(Remark::Backfill { count, times }) = &mut Arc::make_mut(report).detail.remark {
-        *count = count.saturating_add(1);
-        times.extend((times.len() < NAMED_MAX).then(|| work.due()));
-    }
+    let key = (backfill, work.job());
+    let kept = ledger.work.of_backfills.get(&key);
+    let (count, mut times) = match kept.and_then(|report| report.detail.remark.clone()) {
+        Some(Remark::Backfill { count, times }) => (count, times),
+        _ => (0, Vec::new()),
+    };
+    // A report without times is from before the upgrade, and has no real run.
+    let first = kept.filter(|_| !times.is_empty()).map_or_else(|| work.report(ledger), |report| Report::clone(report));
+    times.extend((times.len() < NAMED_MAX).then(|| work.due()));
+    ledger.work.of_backfills.insert(key, Arc::new(first.with(Remark::Backfill { count: count.saturating_add(1), times })));
 }
 
 /// `overdue_after_s` means "done by then". So it also holds for a flow that has ended early, if nobody has heard of that.
