@@ -106,6 +106,17 @@ fn a_backfill_that_reads_the_clock_is_warned_of_unless_its_job_says_otherwise() 
 }
 
 #[test]
+fn a_repair_warns_that_its_command_gets_no_last_success() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    shell.ok(&["job", "create", "a", "--schedule", "@daily", "--overlap", "skip", "--command", "echo $CHRONO_FLOW_LAST_SUCCESS_AT"]);
+    shell.ok(&["job", "run", "a", "--wait"]);
+    for repair in [&["job", "backfill", "a", "--from", "3d", "--dry-run"][..], &["run", "repeat", "a", "--wait"]] {
+        has(&shell.fails(0, repair), &["[last_success_unset]"]);
+    }
+}
+
+#[test]
 fn a_grant_on_a_job_and_a_check_for_all_teams_are_warned_of() {
     let teams = Teams::start();
     let (admin, shell) = (teams.admin(), teams.admin().shell);

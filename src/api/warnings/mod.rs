@@ -24,6 +24,7 @@ pub mod times;
 use chrono_flow_model::{Job, UnixMs, Warning};
 
 pub use action::{carriage_return, reads_clock, shell_of_shebang};
+pub use last_success::{reads_last_success, repair_lacks_last_success};
 pub use ties::Around;
 
 /// All warnings about a job that it does not silence.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chrono_flow_api::warnings::reads_clock;
+use chrono_flow_api::warnings::{reads_clock, reads_last_success, repair_lacks_last_success};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::flows::member::DATE_VARIABLE;
 use chrono_flow_model::{BackfillRequest, Code, Job, Only, UnixMs};
@@ -31,6 +31,7 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
         names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),
         names(ledger, job, all().filter(|job| has_drained_worker(ledger, job))).map(drained_workers),
         names(ledger, job, all().filter(takes_today)).map(wrong_day),
+        names(ledger, job, all().filter(|job| reads_last_success(&job.spec))).map(repair_lacks_last_success),
         names(ledger, job, all().filter(|job| job.spec.needs.iter().any(|need| !need.is_by_due_time()))).map(needs_by_age),
     ];
     warnings.into_iter().flatten().collect()

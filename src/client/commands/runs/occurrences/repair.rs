@@ -12,13 +12,17 @@ use crate::commands::runs::member::{Flow, warn_of_lost};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
-use crate::screen::{Screen, note};
+use crate::screen::{Screen, note, warn};
+use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
-use chrono_flow_model::{Cause, OccurrenceResult, Reason, RunId};
+use chrono_flow_api::warnings::{reads_last_success, repair_lacks_last_success};
+use chrono_flow_model::{Cause, JobId, JobSpec, OccurrenceResult, Reason, RunId};
 
 /// The newest time of the schedule is sought among this many occurrences.
 const COMPARED_MAX: u32 = 100;
+/// The commands of at most this many steps are checked.
+const JOBS_READ_MAX: usize = 20;
 
 pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, unknown: bool, wait: bool) -> Outcome {
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
@@ -32,10 +36,23 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, onl
     }
     if let Some(flow) = flow {
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
+        // A flow that the ledger still has keeps the value, unless all of it runs anew.
+        if !flow.is_resumable || from.is_none() && only.is_none() {
+            warn_of_last_success(api, flow.steps.iter().filter_map(|step| step.job_id));
+        }
     } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
         warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
+        warn_of_last_success(api, [run.job_id].into_iter());
     }
     repair(api, screen, &id, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
+}
+
+fn warn_of_last_success(api: &Api, jobs: impl Iterator<Item = JobId>) {
+    let specs = jobs.take(JOBS_READ_MAX).filter_map(|job| waiting::read::<JobSpec>(api, &format!("/jobs/{job}")));
+    let names = some_of(specs.filter(reads_last_success).map(|spec| format!("`{}`", spec.name)));
+    if !names.is_empty() {
+        warn(&[repair_lacks_last_success(names)]);
+    }
 }
 
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
@@ -55,7 +72,9 @@ fn look_up(api: &Api, screen: &Screen, typed: &str) -> Result<String, Failure> {
         let name = |it: &OccurrenceSummary| format!("run {} for {} is {}", it.run_id, screen.when(it.due_at), it.result);
         return Err(Failure::Usage(format!("{} can mean two times: {}, and {}. Name the run", found.shown(), name(done), name(undone))));
     }
-    let last = last.or(history.into_iter().next()).ok_or_else(|| Failure::Failed(format!("{} has not been due yet", found.shown())))?;
+    let last = last
+        .or(history.into_iter().next())
+        .ok_or_else(|| Failure::Failed(format!("{} has not been due yet, or the database is down", found.shown())))?;
     let run: RunSummary = api.get(format!("/runs/{}", last.run_id))?.read()?;
     if run.job_id != found.job.id {
         return Err(Failure::Failed(format!("{} has no run for {}. That of its root is {}", found.shown(), last.due_at, run.id)));
