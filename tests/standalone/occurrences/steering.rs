@@ -47,6 +47,18 @@ fn final_steps_wait_for_all_others_and_run_anew_after_each_repair() {
 }
 
 #[test]
+fn a_resume_from_a_later_step_names_the_work_that_a_final_step_may_have_undone() {
+    let site = Site::new("{name: sum, fan_out: {shards: 2}}\n{name: send, after: [sum]}\n{name: tidy, after: [{job: sum, on: flow_end}]}");
+    for (from, is_warned) in [("send", true), ("sum", false)] {
+        site.set("sum.1", "fail");
+        let due = site.run_to("sum", "failed");
+        site.clear("sum.1", "fail");
+        let said = site.client().ok(&format!("run resume {} --from {from} --wait 2>&1", site.run_id("sum", due)));
+        assert_eq!(said.contains("tidy may have undone work that does not run again: sum"), is_warned, "{said}");
+    }
+}
+
+#[test]
 fn only_a_second_cancellation_stops_a_final_step() {
     let site = Site::new(FLOW);
     site.set("load", "hold");

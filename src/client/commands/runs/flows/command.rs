@@ -1,5 +1,7 @@
 //! `chrono-flow flow show`, `run resume` and `run cancel --flow`
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 use uuid::Uuid;
 
@@ -8,7 +10,7 @@ use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
 use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
-use crate::commands::runs::member::{Flow, JobFlow, Member, warn_of_lost};
+use crate::commands::runs::member::{Flow, JobFlow, Member, Step, warn_of_lost};
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
@@ -55,7 +57,9 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
-    note_kept_clean_ups(&before, &answer.read()?);
+    let now: Flow = answer.read()?;
+    note_kept_clean_ups(&before, &now);
+    warn_of_final_steps(&before, &now);
     if !is_from {
         warn_of_rolled_back_parts(&before);
     }
@@ -87,6 +91,21 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
     if !names.is_empty() {
         note(format_args!("note: these steps have succeeded, so they don't run again after their parents: {names}"));
         note("`run resume --from JOB` repeats JOB and all steps after it. `job run JOB` runs it alone");
+    }
+}
+
+/// `--from` lets a resume pass the final steps that have run, whichever step it names.
+fn warn_of_final_steps(before: &Flow, now: &Flow) {
+    let finals = some_of(before.steps.iter().filter(|step| step.is_final() && step.has_started()).map(|step| step.name().to_owned()));
+    let good_runs = |step: &Step| -> BTreeSet<RunId> {
+        let own = step.run.iter().map(|it| (Some(it.run.id), &step.state));
+        let all = own.chain(step.parts.iter().map(|part| (part.run_id, &part.state)));
+        all.filter(|(_, state)| **state == Some(Open::Known(RunState::Succeeded))).filter_map(|(id, _)| id).collect()
+    };
+    let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !old.is_final() && !good_runs(old).is_disjoint(&good_runs(new)));
+    let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
+    if !finals.is_empty() && !kept.is_empty() {
+        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. A whole repeat runs it"));
     }
 }
 
