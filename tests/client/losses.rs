@@ -86,6 +86,18 @@ fn only_a_client_that_knows_the_reminder_removes_it() {
 }
 
 #[test]
+fn a_command_that_replaces_a_rule_or_a_target_names_what_it_drops() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    let said = |command: &str| shell.fails(0, &words(command));
+    assert!(!said("target set ops kind=slack url=https://a.example folders=a").contains("all jobs may"));
+    assert!(!said("folder notify a to=ops").contains("dropped"));
+    assert!(!said("folder notify a to=ops after_failures=2").contains("dropped"));
+    has(&said("folder notify a finish_by=06:00"), &[r#"`to` (["ops"])"#, "`after_failures` (2)"]);
+    has(&said("target set ops kind=slack url=https://b.example"), &["all jobs may now use this target", "folders=a"]);
+}
+
+#[test]
 fn a_forced_deletion_warns_and_each_team_sees_its_own_troubles() {
     let teams = Teams::start();
     let admin = teams.admin();

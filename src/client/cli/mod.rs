@@ -331,7 +331,7 @@ pub enum FolderCommand {
     },
     /// Resume a paused folder.
     Resume { folder: String },
-    /// Set the notifications for all jobs in a folder.
+    /// Set the notifications for all jobs in a folder. This replaces its whole rule.
     Notify {
         folder: String,
         /// The fields of `notify` in a job: `to=ops`, `on=failure,recovery`, `after_failures=3` and so on. Without fields, the folder uses

@@ -40,9 +40,24 @@ pub fn run(api: &Api, screen: &Screen, command: FolderCommand) -> Outcome {
             let schema = form::schema_of::<Notify>();
             let unset = form::properties(&schema).map(|(name, _)| (name.to_owned(), Value::Null));
             let notify: Map<String, Value> = unset.chain(targets::read(&schema, &fields)?).collect();
-            set(api, screen, &folder, "edit", field!(Folder, notify), notify.into())
+            let dropped = if fields.is_empty() { Vec::new() } else { dropped_from_rule(api, &folder, &notify) };
+            let code = set(api, screen, &folder, "edit", field!(Folder, notify), notify.into())?;
+            if !dropped.is_empty() {
+                warn(&[format!(
+                    "this has replaced the whole rule of the folder, and dropped {}. To keep them, name them again",
+                    listed(dropped)
+                )]);
+            }
+            Ok(code)
         }
     }
+}
+
+/// The fields that the rule of the folder has, and this one lacks, with their values.
+fn dropped_from_rule(api: &Api, folder: &str, rule: &Map<String, Value>) -> Vec<String> {
+    let old: Value = api.get(format!("/folders/{}", encode(folder))).and_then(|answer| answer.read()).unwrap_or_default();
+    let unset = rule.iter().filter(|(_, value)| value.is_null()).map(|(name, _)| (name, &old[field!(Folder, notify)][name]));
+    unset.filter(|(_, value)| !value.is_null()).map(|(name, value)| format!("`{name}` ({value})")).collect()
 }
 
 fn list(api: &Api, screen: &Screen, within: Option<&str>) -> Outcome {

@@ -9,7 +9,7 @@ use crate::api::{Api, Ask};
 use crate::cli::TargetCommand;
 use crate::failure::{Failure, Outcome};
 use crate::job_fields;
-use crate::screen::{Screen, note};
+use crate::screen::{Screen, note, warn};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::summaries::TargetSummary;
@@ -32,8 +32,14 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
         TargetCommand::Set { name, fields, file } => {
             let mut target = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
             target.extend(read(&form::schema_of::<Target>(), &fields)?);
-            let ask = Ask::send("PUT", format!("/targets/{}", encode(&name)), Some(Value::Object(target))).repeatable();
-            api.call(&ask)?.warned().show(screen, |saved: TargetView<TargetSummary>| {
+            let path = format!("/targets/{}", encode(&name));
+            let old: Option<TargetSummary> = api.get(path.clone()).and_then(|answer| answer.read()).ok();
+            let lost_limit = old.map(|old| old.folders).filter(|old| !old.is_empty() && !target.contains_key(field!(Target, folders)));
+            let answer = api.call(&Ask::send("PUT", path, Some(Value::Object(target))).repeatable())?.warned();
+            if let Some(folders) = lost_limit.filter(|_| answer.read().is_ok_and(|saved: TargetSummary| saved.folders.is_empty())) {
+                warn(&[format!("all jobs may now use this target. To limit it as before, add folders={}", folders.join(","))]);
+            }
+            answer.show(screen, |saved: TargetView<TargetSummary>| {
                 if let Some(key) = saved.signing_key {
                     // The only text on standard output, so that scripts can use it.
                     screen.line(key)?;
