@@ -6,8 +6,9 @@ SET job_id = new.job_id, job_name = new.job_name, job_revision = new.job_revisio
     output_bytes = new.output_bytes, output_truncated = new.output_truncated, output_missing = new.output_missing,
     skipped_from = new.skipped_from, skipped_count = new.skipped_count, ledger = $30, ledger_index = new.ledger_index,
     decided_at = coalesce(new.decided_at, runs.decided_at), staged_at = coalesce(new.staged_at, runs.staged_at),
-    -- The run of a timer that comes from a lost ledger has no key, and only the defaults.
-    parameters = CASE WHEN new.key IS NULL AND runs.key IS NOT NULL THEN runs.parameters ELSE coalesce(new.parameters, runs.parameters) END,
+    -- A run that comes from a lost ledger has no key, and none of its given values. The row of a timer or of a backup has them.
+    parameters = CASE WHEN new.key IS NULL AND runs.key IS NOT NULL OR runs.reason = 'unknown' AND runs.parameters IS NOT NULL
+        THEN runs.parameters ELSE coalesce(new.parameters, runs.parameters) END,
     cpu_ms = coalesce(new.cpu_ms, runs.cpu_ms),
     memory_peak_bytes = coalesce(new.memory_peak_bytes, runs.memory_peak_bytes), flow = coalesce(new.flow, runs.flow),
     flow_id = coalesce(new.flow_id, runs.flow_id), part = coalesce(new.part, runs.part),

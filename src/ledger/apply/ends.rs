@@ -260,7 +260,8 @@ impl Ledger {
     /// manual runs and timers.
     fn next_attempt(&self, at: UnixMs, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
-        let job = (is_repeated && run.cancel.is_none() && !self.is_stray(run)).then(|| self.jobs.get(&run.job)).flatten();
+        let can_go_on = run.cancel.is_none() && !self.is_stray(run) && !self.has_lost_values(run.id);
+        let job = (is_repeated && can_go_on).then(|| self.jobs.get(&run.job)).flatten();
         let ignores_pause = || run.is_by_hand || self.outlasts_pause(run.id) || mutation::is(Mutation::RetriesPaused);
         let is_on = |job: &&PackedJob| ignores_pause() || !self.is_paused(job, outcome.finished_at);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };

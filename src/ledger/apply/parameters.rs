@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::command::Reply;
-use crate::state::Ledger;
+use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::runs::image_digest::DIGEST_ENTRY;
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::secrets::split_sources;
@@ -68,6 +68,13 @@ impl Ledger {
         let given = self.parameters(run).into_iter().flat_map(|given| Parameters::clone(given));
         let key = self.key_of(run).map(|key| (KEY_ENTRY.to_owned(), key.to_owned()));
         let given = given.filter(|(name, _)| !name.starts_with(OF_EVENT)).chain(key);
-        Some(job.parameters().into_iter().filter_map(|(name, default)| Some((name, default?))).chain(given).collect())
+        let defaults = job.parameters().into_iter().filter_map(|(name, default)| Some((name, default?)));
+        Some(defaults.filter(|_| !self.has_lost_values(run)).chain(given).collect())
+    }
+
+    /// Whether a lost ledger may have given this run values. Its worker does not report them (PROTOCOL C7).
+    pub(super) fn has_lost_values(&self, run: RunId) -> bool {
+        let has_parameters = |run: &OpenRun| run.job(self).is_some_and(|job| !job.parameters().is_empty());
+        self.is_adopted(run) && self.open.get(&run).is_some_and(|run| (run.is_by_hand || run.trigger.is_timer()) && has_parameters(run))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{FLAGS, Site, assert_has};
+use super::site::{FLAGS, Site, assert_has, past_days};
 use crate::caller::Caller;
 use crate::server::{eventually, now_ms, wait_until_ms};
 
@@ -28,11 +28,16 @@ fn start_keeping_runs(site: &mut Site) {
     site.admin = Caller::admin(&site.server);
 }
 
-/// The flow is done for the returned time, and its repeat from this step is running.
-fn repeating_from(step: &str) -> (Site, i64) {
-    let mut site = Site::new(FLOW);
+fn keeping_runs(jobs: &str) -> Site {
+    let mut site = Site::new(jobs);
     site.server.stop();
     start_keeping_runs(&mut site);
+    site
+}
+
+/// The flow is done for the returned time, and its repeat from this step is running.
+fn repeating_from(step: &str) -> (Site, i64) {
+    let site = keeping_runs(FLOW);
     let due = site.fire_to("bill", "done");
     site.set(step, "hold");
     site.ask("repeat", "bill", due, json!({"from": step}), 202);
@@ -99,6 +104,74 @@ fn a_run_that_was_open_is_repeated_with_its_parameters() {
     site.repeat("purge", due);
     site.ends("purge", due, "done");
     assert_eq!(site.notes("purge"), ["ann"]);
+}
+
+#[test]
+fn an_open_flow_or_fan_out_is_repeated_with_its_parameters() {
+    let mut site = Site::new(
+        "{name: bill}
+         {name: pay, after: [bill], parameters: {WHO: everybody}}
+         {name: sum, fan_out: {shards: 2}, parameters: {WHO: everybody}}",
+    );
+    let work = [("bill", "bill", "pay"), ("sum", "sum.0", "sum.0")].map(|(job, held, witness)| {
+        site.set(held, "hold");
+        let due = site.run_for(job, "ann");
+        site.wait_starts(held, 1);
+        (site.run_id(job, due), job, held, witness)
+    });
+    site.restore();
+    wait_until_ms(now_ms() + 2_000);
+    for (run, job, held, witness) in work {
+        site.clear(held, "hold");
+        site.client().ok(&format!("run repeat {run} --from {job} --unknown --wait"));
+        assert_eq!(site.notes(witness), ["ann"]);
+    }
+}
+
+#[test]
+fn a_run_that_outlives_a_restore_keeps_its_parameters_and_gets_no_retry_without_them() {
+    let mut site = keeping_runs("{name: purge, parameters: {WHO: everybody}, retry: {max_attempts: 2, backoff_s: 0}}");
+    ["hold", "fail"].into_iter().for_each(|switch| site.set("purge", switch));
+    let due = site.run_for("purge", "ann");
+    site.wait_starts("purge", 1);
+    restore_beside_commands(&mut site);
+    site.clear("purge", "hold");
+    eventually("the history has the failure", || {
+        site.history("purge").pop().filter(|it| it["result"] == "failed" && it["parameters"]["WHO"] == "ann")
+    });
+    site.clear("purge", "fail");
+    site.repeat("purge", due);
+    site.ends("purge", due, "done");
+    assert_eq!((site.started("purge").len(), site.notes("purge")), (2, vec!["ann".to_owned()]));
+}
+
+#[test]
+fn a_manual_run_whose_parameters_are_lost_is_not_repeated_with_the_defaults() {
+    let mut site = keeping_runs("{name: purge, parameters: {WHO: everybody}}");
+    ["hold", "fail"].into_iter().for_each(|switch| site.set("purge", switch));
+    let due = site.run_for("purge", "ann");
+    site.wait_starts("purge", 1);
+    site.client().ok("backup file");
+    site.server.kill();
+    std::fs::remove_dir_all(site.place.path("data/raft")).unwrap();
+    start_keeping_runs(&mut site);
+    eventually("the command is back", || site.list("/runs?state=running").pop());
+    site.clear("purge", "hold");
+    site.ends("purge", due, "failed");
+    assert_eq!(site.ask("repeat", "purge", due, json!({}), 409)["code"], "values_gone");
+}
+
+#[test]
+fn the_day_of_a_backfill_whose_root_outlives_a_restore_is_told() {
+    let mut site = keeping_runs(FLOW);
+    let days = past_days(&site, "bill", 6);
+    site.set("bill", "hold");
+    site.start_backfill("bill", &days, "missing");
+    site.wait_starts("bill", 1);
+    restore_beside_commands(&mut site);
+    site.clear("bill", "hold");
+    assert_has(site.hears("ops", &["bill missed"]), "may not be done");
+    assert_eq!(site.started("pay").len(), 0);
 }
 
 #[test]

@@ -36,6 +36,11 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             "the history does not say whether this manual run had later steps",
             "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
         ),
+        Objection::ValuesUnknown => FlowError::new(
+            "values_gone",
+            "the history does not say which parameters this manual run was given",
+            "Start a new run with the right values: chrono-flow job run JOB -p NAME=VALUE",
+        ),
         Objection::ValueGone(step, name) => FlowError::new(
             "values_gone",
             format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),

@@ -46,6 +46,8 @@ pub enum Objection {
     StepsUnknown,
     /// The record does not say whether this manual run had later steps.
     FlowUnknown,
+    /// The record does not say which values this manual run was given.
+    ValuesUnknown,
     /// A mark would start steps that a lost ledger, or the original of a backup, may have run.
     StepsMayHaveRun,
     /// A step, and its parameter.
@@ -87,6 +89,8 @@ impl Planner<'_> {
             return Err(Objection::StepsUnknown);
         } else if self.may_have_lost_steps() && !matches!(&asked, RepairRequest::RepeatFrom(jobs) if jobs.contains(&root.job_id)) {
             return Err(Objection::FlowUnknown);
+        } else if self.may_have_lost_values() && !matches!(asked, RepairRequest::MarkDone { .. }) {
+            return Err(Objection::ValuesUnknown);
         }
         let action = match asked {
             RepairRequest::RepeatFrom(jobs) if !jobs.contains(&root.job_id) => RepairAction::RepeatFrom(jobs),
@@ -204,15 +208,24 @@ impl Planner<'_> {
         open.any(|run| run.scheduled_at == self.root.due_at && self.ledger.is_adopted(run.id))
     }
 
-    /// Whether only a backup or a worker has told of a manual run. Neither knows whether it began a flow (PROTOCOL A6, C7).
-    fn may_have_lost_steps(&self) -> bool {
-        let Occurrence { job_id, due_at, is_manual, .. } = *self.root;
+    /// Whether only a backup or a worker has told of this manual run (PROTOCOL A6, C7).
+    fn is_hearsay(&self) -> bool {
         let is_from_hearsay = |run: &Run| run.flow.is_none() && (run.trigger != Trigger::Manual || run.decided_at.is_none());
-        is_manual
+        self.root.is_manual
             && self.root.key.is_none()
-            && due_at < self.ledger.founded_at()
-            && Today(self.ledger).had_children(job_id, due_at)
+            && self.root.due_at < self.ledger.founded_at()
             && self.family.runs.iter().all(is_from_hearsay)
+    }
+
+    /// Neither a backup nor a worker knows whether a manual run began a flow.
+    fn may_have_lost_steps(&self) -> bool {
+        self.is_hearsay() && Today(self.ledger).had_children(self.root.job_id, self.root.due_at)
+    }
+
+    /// A backup has the given values of its open runs, but a worker does not report them.
+    fn may_have_lost_values(&self) -> bool {
+        let is_in_backup = self.ledger.restored().is_some_and(|restored| self.root.due_at <= restored.backup_at);
+        self.is_hearsay() && !is_in_backup && self.root.parameters.is_empty() && !self.declared(self.root.job_id).is_empty()
     }
 
     fn starting_target(&self) -> Option<String> {

@@ -58,11 +58,8 @@ fn unended_steps(id: RunId, flow: &Group) -> impl Iterator<Item = Run> {
 /// The open runs and roots that were given parameters. Their repeat would otherwise get the defaults.
 fn with_given_values(ledger: &Ledger) -> impl Iterator<Item = Run> {
     unended(ledger).filter_map(|run| {
-        let given = match ledger.membership(run.id) {
-            Some(place) if place.step > 0 || place.part.is_some() => return None,
-            Some(place) => ledger.group(place.id)?.parameters.as_ref()?,
-            None => ledger.parameters(run.id)?,
-        };
+        let is_root = ledger.membership(run.id).is_none_or(|place| place.step == 0 && place.part.is_none());
+        let given = ledger.parameters(run.id).filter(|_| is_root)?;
         let parameters = Values::from_iter(Values::clone(given).into_iter().filter(|(name, _)| !name.starts_with("CHRONO_FLOW_")));
         (!parameters.is_empty()).then(|| Run { parameters, ..blank(brief(run)) })
     })

@@ -53,8 +53,11 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     match (concern, work.origin) {
         (Concern::Success, _) => succeed(ledger, work),
         (Concern::Idle, _) => idle(ledger, work),
-        (Concern::Failure | Concern::Missed, Origin::Backfill(id)) => keep_for_report(ledger, id, work),
-        (_, Origin::Backfill(_)) | (Concern::Nothing, _) => {}
+        // The backfill of a lost ledger makes no report, so its work is told like any other.
+        (Concern::Failure | Concern::Missed, Origin::Backfill(id)) if ledger.open_backfill(id).is_some() => {
+            keep_for_report(ledger, id, work)
+        }
+        (Concern::GaveWay, Origin::Backfill(_)) | (Concern::Nothing, _) => {}
         (Concern::Failure, _) => fail(ledger, work, Event::Failure),
         // No later fire does the work of a repair.
         (Concern::Missed, _) | (Concern::GaveWay, Origin::Repair { .. }) => fail(ledger, work, Event::Missed),
@@ -131,7 +134,7 @@ fn give_way(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) {
 
 /// A backfill opens no alarm. It reports its failures at its end.
 fn keep_for_report(ledger: &mut Ledger, backfill: RunId, work: &Work) {
-    if ledger.open_backfill(backfill).is_none() || !ledger.has_targets() {
+    if !ledger.has_targets() {
         return;
     }
     let key = (backfill, work.job());
