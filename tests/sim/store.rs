@@ -208,10 +208,19 @@ impl Kept {
         self.check(step.ledger)?;
         let lost_after = (self.runs_at < step.from).then_some(self.runs_at);
         for mut record in batch.runs {
+            let id = record.run.id;
             // A correction may come without its place in the flow, and without its backfill.
             record.run.backfill_id = record.run.backfill_id.or_else(|| self.rows.get(&record.run.id)?.1.backfill_id);
             record.run.flow = record.run.flow.or_else(|| self.rows.get(&record.run.id)?.1.flow.clone());
             record.run.key = record.run.key.or_else(|| self.rows.get(&record.run.id)?.1.key.clone());
+            // These three are one column in SQL, which stays if the correction has none of them.
+            let Run { parameters, secrets, image_digest, .. } = &mut record.run;
+            if let Some((_, stored)) = self.rows.get(&id).filter(|_| parameters.is_empty() && secrets.is_empty() && image_digest.is_none())
+            {
+                parameters.clone_from(&stored.parameters);
+                secrets.clone_from(&stored.secrets);
+                image_digest.clone_from(&stored.image_digest);
+            }
             let place = (step.ledger, record.ledger_index);
             let known = self.rows.get(&record.run.id).map(|(place, _)| *place);
             if known.is_none_or(|known| known < place) || mutation::is(Mutation::UnguardedRow) {

@@ -250,10 +250,12 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
         assert!(is_quick, "seed {seed}: a job was silent for {} ms after the heal", outcome.silence_ms);
     }
     assert!(all.len() < 10 || fires > 50 * all.len() as u64, "the histories are too quiet to show anything");
+    // New seeds can lack a rare kind of work by chance. The fixed ones show that the workload has it.
+    let is_whole = seeds(30).eq(1..=30);
     let has_all = ![resumes, steps, parts, values, locks, needs].contains(&0);
-    assert!(all.len() < 30 || storm.flows_every == 0 || storm.calendars_every == 1 || has_all, "the flows are too quiet to show anything");
+    assert!(!is_whole || storm.flows_every == 0 || storm.calendars_every == 1 || has_all, "the flows are too quiet to show anything");
     let has_all = ![on, back, skips, backfilled, covered].contains(&0);
-    assert!(all.len() < 30 || storm.calendars_every == 0 || has_all, "the calendars are too quiet to show anything");
+    assert!(!is_whole || storm.calendars_every == 0 || has_all, "the calendars are too quiet to show anything");
 }
 
 /// Each of these has a meeting that only one history in hundreds has.

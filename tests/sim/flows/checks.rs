@@ -3,7 +3,7 @@
 use chrono_flow_agent::runs::Launch;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_engine::gate::wait_of;
-use chrono_flow_model::{JobId, JobSpec, Reason};
+use chrono_flow_model::{JobId, JobSpec, Reason, Run};
 
 use crate::sim::Sim;
 
@@ -19,7 +19,10 @@ impl Sim {
         let witness = &self.witness;
         // `lost_after_s` and `worker forget` free locks without proof of the end. A new ledger does not know the holders.
         let counts = |it: &Launch| {
-            let is_lost = witness.history.rows.get(&it.run).is_some_and(|(_, row)| row.reason == Some(Reason::WorkerLost));
+            // The worker of a container gives it up by itself, and names no reason.
+            let is_unproven = |row: &Run| row.error.as_deref().is_some_and(|error| error.contains("No proof of its end"));
+            let row = witness.history.rows.get(&it.run).map(|(_, row)| row);
+            let is_lost = row.is_some_and(|row| row.reason == Some(Reason::WorkerLost) || is_unproven(row));
             (!is_lost || it.ends_with_lease) && !witness.is_forgotten(it.run) && !witness.earlier.contains(&it.run)
         };
         for name in &launch.spec.locks {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_engine::api::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
+use chrono_flow_engine::gate::wait_of;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{Backfill, BackfillAction, BackfillState, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
 use chrono_flow_test_support::promises::{Answer, Ask, Call, Look, Ms, Shown, Story};
@@ -97,7 +98,9 @@ impl Sim {
             let roots = Vec::from_iter(jobs.filter(|job| job.spec.is_enabled && job.spec.after.is_empty()));
             let with_timers = self.free_timers(self.now_ms - began_ms);
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
-            check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?}", ledger.timers().all().next());
+            let waits =
+                || Vec::from_iter(ledger.open_runs().map(|run| (run.id, run.job, run.trigger, wait_of(&ledger, run.id, self.now()))));
+            check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?} {:#?}", ledger.timers().all().next(), waits());
             let has_containers = self.workers.iter().any(|it| it.agent.is_some() && !it.containers.backend.containers.is_empty());
             let is_back = !has_containers && self.workers.iter().all(|worker| worker.commands().next().is_none());
             let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir() && ledger.health().doubted().next().is_none();
@@ -138,6 +141,8 @@ impl Sim {
         for job in ledger.jobs_after(JobId(0)).map(|job| job.unpack()).filter(|job| roots.contains(&ledger.root_of(job.id))) {
             let mut spec = JobSpec { is_enabled: true, ..job.spec.clone() };
             spec.needs.retain(|_| waited_ms < NEEDS_MS_MAX);
+            // The schedule stays on for the timers. With a higher priority, it could keep a lock from their steps for ever.
+            spec.priority = if waited_ms < NEEDS_MS_MAX { spec.priority } else { 0 };
             if spec != job.spec {
                 self.write_job(job.id, spec);
             }
