@@ -20,9 +20,12 @@ use chrono_flow_platform::tls::certificate::{Shown, authority_ends_at};
 use chrono_flow_rpc::auth::credentials::Credentials;
 use chrono_flow_store::postgres::PostgresStore;
 
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Each such look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.
-const GIVE_BACK_AT: u64 = 15;
+/// A server must use its reserve soon after its disk has filled, and the change of a cluster secret waits for what it finds.
+const SERVER_LOOKS_EVERY: Duration = Duration::from_secs(2);
+/// Each look wakes a thread, which is much of the work of an idle worker.
+const WORKER_LOOKS_EVERY: Duration = Duration::from_secs(10);
+/// How often a look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.
+const GIVE_BACK_EVERY: Duration = Duration::from_secs(30);
 
 pub struct SelfCheck {
     pub data_dir: PathBuf,
@@ -73,15 +76,17 @@ impl SelfCheck {
 
     pub(super) async fn repeat(self: Arc<SelfCheck>, tell: impl Fn(troubles::HostFacts)) {
         let mut readable = Vec::new();
+        let period = if self.files.is_worker { WORKER_LOOKS_EVERY } else { SERVER_LOOKS_EVERY };
+        let give_back_at = GIVE_BACK_EVERY.as_secs() / period.as_secs();
         for round in 1_u64.. {
             // Runs separately, so that a disk that hangs delays nothing else.
             let looking = self.clone();
             let look = move || {
-                if round.is_multiple_of(GIVE_BACK_AT) {
+                if round.is_multiple_of(give_back_at) {
                     give_back_memory();
                 }
                 // Only once, because the next runs wait for the pages that they need.
-                if round == GIVE_BACK_AT {
+                if round == give_back_at {
                     program_pages::release();
                 }
                 looking.look()
@@ -93,7 +98,7 @@ impl SelfCheck {
                 readable.clone_from(&found.readable_secrets);
                 tell(found);
             }
-            Clock::default().rest(LOOK_EVERY).await;
+            Clock::default().rest(period).await;
         }
     }
 

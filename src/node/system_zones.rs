@@ -14,7 +14,7 @@ const VERSION_FILES: [&str; 2] = ["tzdata.zi", "+VERSION"];
 const VERSION_BYTES_MAX: u64 = 64;
 const ZONE_BYTES_MAX: u64 = 1 << 20;
 /// How often to read the version.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// While the version stays the same, the next comparison of all jobs waits this many times as long as the last one took, up to a limit.
 const REST: u32 = 200;
 const REST_MAX: Duration = Duration::from_secs(600);
