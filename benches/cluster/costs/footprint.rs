@@ -21,6 +21,20 @@ const MIB: f64 = 1024.0 * 1024.0;
 /// A server returns free memory every 30 seconds.
 const SETTLE: Duration = Duration::from_secs(35);
 
+/// One way to count the memory of a cluster.
+struct Size {
+    name: &'static str,
+    bytes: fn(&Idle) -> Result<f64>,
+    aim: &'static str,
+}
+
+const SIZES: [Size; 4] = [
+    Size { name: "resident MiB of the five", bytes: |idle| idle.of_nodes(resident_bytes), aim: "under 130 MiB" },
+    Size { name: "the same without the pages of the program", bytes: |idle| idle.of_nodes(anonymous_bytes), aim: "" },
+    Size { name: "resident MiB with the guardians", bytes: |idle| idle.with_guardians(resident_bytes), aim: "" },
+    Size { name: "the same, with shared pages counted once", bytes: |idle| idle.with_guardians(proportional_bytes), aim: "" },
+];
+
 /// Three controllers and two workers.
 struct Idle {
     second_worker: Process,
@@ -58,22 +72,29 @@ pub fn run(effort: Effort) -> Result<()> {
     let Some(other) = other_program() else { return Ok(()) };
     println!("\n## At rest: three controllers and two workers");
     print_ratio_head();
-    compare(&Idle::start(exe())?, &Idle::start(&other)?, effort)?;
+    compare(&other, effort)?;
     let count = effort.pick(1_000_000, 100_000);
     let pairs = bytes_per_job(exe(), count)?.into_iter().zip(bytes_per_job(&other, count)?);
     print_ratio(&format!("bytes of a controller for each of {count} jobs"), pairs, AIM_OF_COSTS);
     Ok(())
 }
 
-fn compare(this: &Idle, other: &Idle, effort: Effort) -> Result<()> {
-    sleep(SETTLE);
-    let rounds = (0..effort.pick(9, 2)).map(|_| per_second(10, || Ok([this.cpu_ms()?, other.cpu_ms()?])).map(Into::into));
-    print_ratio("CPU-ms a second", rounds.collect::<Result<Vec<(f64, f64)>>>()?, AIM_OF_COSTS);
-    let mib = |bytes: fn(&Idle) -> Result<f64>| anyhow::Ok([(bytes(this)? / MIB, bytes(other)? / MIB)]);
-    print_ratio("resident MiB of the five", mib(|idle| idle.of_nodes(resident_bytes))?, "under 130 MiB");
-    print_ratio("the same without the pages of the program", mib(|idle| idle.of_nodes(anonymous_bytes))?, "");
-    print_ratio("resident MiB with the guardians", mib(|idle| idle.with_guardians(resident_bytes))?, "");
-    print_ratio("the same, with shared pages counted once", mib(|idle| idle.with_guardians(proportional_bytes))?, "");
+fn compare(other: &str, effort: Effort) -> Result<()> {
+    let mut cpu_ms: Vec<(f64, f64)> = Vec::new();
+    let mut sizes = SIZES.map(|_| Vec::new());
+    // New processes for every three rounds, because no two starts of a program are equally fast.
+    for _ in 0..effort.pick(3, 1) {
+        let (this, other) = (Idle::start(exe())?, Idle::start(other)?);
+        sleep(SETTLE);
+        for _ in 0..3 {
+            cpu_ms.push(per_second(10, || Ok([this.cpu_ms()?, other.cpu_ms()?]))?.into());
+        }
+        for (size, rounds) in SIZES.iter().zip(&mut sizes) {
+            rounds.push(((size.bytes)(&this)? / MIB, (size.bytes)(&other)? / MIB));
+        }
+    }
+    print_ratio("CPU-ms a second", cpu_ms, AIM_OF_COSTS);
+    SIZES.iter().zip(sizes).for_each(|(size, rounds)| print_ratio(size.name, rounds, size.aim));
     Ok(())
 }
 
