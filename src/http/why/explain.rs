@@ -110,6 +110,7 @@ fn explain_absence(facts: &Facts, explanation: &mut Explanation, job: &Job, agen
     } else if is_due {
         explanation.answer =
             "It was due, but the history has no run for this time. The history is already deleted, or not written yet.".to_owned();
+        explanation.advice.push("This work may be done, so check it first. A backfill would run it again.".to_owned());
     } else {
         explanation.answer = match (job.spec.schedule.is_some(), job.spec.at) {
             (false, None) if facts.timers.queue.is_some() => "The job has no schedule, and no timer for that time.".to_owned(),

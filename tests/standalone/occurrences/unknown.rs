@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::site::{DAY_MS, NEVER, Site, assert_has, schedule_for, subject};
 use crate::api::instant;
+use crate::backups::database;
 use crate::server::{eventually, now_ms, wait_until_ms};
 
 const WEEK: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -431,4 +432,15 @@ fn no_mark_starts_a_step_that_the_original_may_have_run() {
     let refused = site.ask("mark-done", "other", due, json!({"reason": "the original has run it"}), 409);
     assert_has(refused.to_string(), "may have run already");
     assert_eq!(site.started("later"), NEVER);
+}
+
+#[test]
+fn a_time_that_the_database_has_lost_may_be_done() {
+    let site = Site::new("{name: load}");
+    let due = site.fire_to("load", "done");
+    let advice = eventually("the record is gone", || {
+        database(&site.place.path("data")).execute("DELETE FROM runs", []).unwrap();
+        Some(site.why("load", due)).filter(|why| why["run"].is_null())
+    });
+    assert_has(&advice["advice"], "may be done");
 }
