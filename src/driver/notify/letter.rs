@@ -142,7 +142,10 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         return None;
     }
     if let Some(Remark::Timers(root, _)) = work.and_then(|work| work.remark.as_ref()) {
-        return Some(format!(" To run them again, except those that may have run: chrono-flow timer repeat {root}"));
+        let mut steps = ledger.later_steps(ledger.root_of(run.job_id)).into_iter().filter_map(|step| ledger.job(step));
+        let may_undo = steps.any(|step| step.spec.after.iter().any(|edge| matches!(edge.on, On::Failure | On::FlowFailure | On::FlowEnd)));
+        let whole = if may_undo { " After a final step or a roll-back, a repeat also runs the steps that have succeeded." } else { "" };
+        return Some(format!("{whole} To run them again, except those that may have run: chrono-flow timer repeat {root}"));
     }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
@@ -170,6 +173,11 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
     let repeat = format!("chrono-flow run repeat {}{}", run.id, if may_be_repaired { " --unknown" } else { "" });
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
     match flow {
+        Some(id) if ledger.group(id).is_some_and(|flow| may_repeat_parts(ledger, flow)) => Some(format!(
+            " A resume from a fan-out also repeats its parts that have succeeded. Once all steps have ended, this names the repair that \
+             fits: chrono-flow flow show {}",
+            run.id
+        )),
         Some(id) if ledger.group(id).is_some_and(|flow| may_undo_work(ledger, flow)) => Some(format!(
             " Once all steps have ended, name the first one that must run again: chrono-flow run resume {} --from STEP",
             run.id
@@ -193,6 +201,13 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
             None => format!(" To run it for that time: {repeat}"),
         }),
     }
+}
+
+/// Whether a final step makes a resume name a step, and the obvious one is a fan-out that may be half done.
+fn may_repeat_parts(ledger: &Ledger, flow: &Group) -> bool {
+    let mut left = flow.members.iter().filter(|step| !step.has_succeeded());
+    flow.members.iter().any(|step| step.stage().is_final())
+        && left.any(|step| ledger.job(step.job).is_some_and(|job| job.spec.fan_out.is_some()))
 }
 
 /// Whether a final step, or the roll-back of a failed fan-out, can undo work that a plain resume would keep.

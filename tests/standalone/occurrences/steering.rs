@@ -59,6 +59,35 @@ fn a_resume_from_a_later_step_names_the_work_that_a_final_step_may_have_undone()
 }
 
 #[test]
+fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
+    let site = Site::new(
+        "{name: pay, fan_out: {shards: 2}, notify: {to: [ops]}}
+        {name: report, after: [pay]}
+        {name: tidy, after: [{job: pay, on: flow_end}]}",
+    );
+    site.set("pay.1", "fail");
+    let due = site.run_to("pay", "failed");
+    site.clear("pay.1", "fail");
+    let run = site.run_id("pay", due);
+    let command = format!("run resume {run} --from report");
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "repeats its parts that have succeeded");
+    assert_has(&site.why("pay", due)["advice"], &command);
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
+    site.client().fails(&format!("run resume {run}"), &command);
+    let page = site.admin.0.get(&format!("/ui/runs/{run}/repair")).text;
+    assert_has(&page, "Its parts that have succeeded (1) run again");
+    assert_has(&page, &format!(r#"value="{}" required>Only what is left"#, site.run_id("report", due)));
+
+    assert!(!site.client().ok(&format!("{command} --wait 2>&1")).contains("all parts"));
+    assert_eq!(["pay.0", "pay.1", "report"].map(|command| site.done(command).len()), [1, 1, 1]);
+
+    site.set("pay.1", "fail");
+    let due = site.run_to("pay", "failed");
+    let said = site.client().ok(&format!("run resume {} --from pay 2>&1", site.run_id("pay", due)));
+    assert_has(said, "all parts of pay run again, also those that had succeeded (1)");
+}
+
+#[test]
 fn only_a_second_cancellation_stops_a_final_step() {
     let site = Site::new(FLOW);
     site.set("load", "hold");

@@ -152,13 +152,14 @@ fn a_repeated_timer_keeps_the_parts_that_are_done() {
 #[test]
 fn a_timer_is_repeated_whole_after_a_roll_back() {
     let site = Site::new(
-        "{name: sum, fan_out: {shards: 2}, overlap: allow}
+        "{name: sum, fan_out: {shards: 2}, overlap: allow, notify: {to: [ops]}}
          {name: undo, after: [{job: sum, on: failure}]}",
     );
     site.set("sum.1", "fail");
     set_plain(&site, "sum", "ann");
     ends(&site, "undo", "ann", "done");
     ends(&site, "sum", "ann", "failed");
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "a repeat also runs the steps that have succeeded");
     site.clear("sum.1", "fail");
     site.client().ok("timer repeat sum");
     ends(&site, "sum", "ann", "done");

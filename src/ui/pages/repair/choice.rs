@@ -6,6 +6,7 @@ use crate::pages::flow::is_final;
 use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{button, icon, listed, plural};
+use chrono_flow_api::resume::{parts_done, start_of_rest};
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
 
 use super::forms::RepairPage;
@@ -92,6 +93,7 @@ fn own_verdict(page: &RepairPage, run: &Run) -> Verdict {
 
 fn first_step(page: &RepairPage, flow: &Flow) -> Markup {
     let (action, verb) = if flow.is_resumable { ("resume_from", "Resume") } else { ("repeat_from", "Repeat") };
+    let done_of = |run: &Run| flow.steps.iter().find(|step| step.job_id == Some(run.job_id)).and_then(parts_done);
     html! {
         form method="post" action="/ui/do" {
             fieldset.first-step {
@@ -99,6 +101,12 @@ fn first_step(page: &RepairPage, flow: &Flow) -> Markup {
                 p.muted { "This step runs again, and all after it." @if flow.is_resumable { " So does all other work that is left." } }
                 @for run in starts(flow) {
                     label { input type="radio" name="run" value=(run.id) required; bdi { (run.job_name) } (result(own_verdict(page, run))) }
+                    @if let Some(done) = done_of(run) {
+                        p.muted { "Its parts that have succeeded (" (done) ") run again if you begin here or earlier." }
+                    }
+                }
+                @if let Some(run) = start_of_rest(flow) {
+                    label { input type="radio" name="run" value=(run.id) required; "Only what is left: no work is gone" }
                 }
             }
             button.primary name="do" value=(action) { (icon("run")) (verb) " from this step" }

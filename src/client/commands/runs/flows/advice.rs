@@ -31,6 +31,13 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
     }
 }
 
+/// For a resume that was refused because of a final step.
+pub fn note_done_parts(api: &Api, id: &str) {
+    if let Some(obstacle @ Obstacle::HalfDone { .. }) = obstacle(api, id) {
+        note(obstacle.advice(id));
+    }
+}
+
 /// False only if the caller surely may repair nothing.
 pub fn may_repair(api: &Api) -> bool {
     let allows = |grant: &GrantSummary| grant.role.known().is_none_or(|role| role.permits().has(Permit::Operate));

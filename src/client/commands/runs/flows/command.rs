@@ -20,7 +20,7 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
 use chrono_flow_model::{Cause, JobId, On, RunId, RunState};
 
-use super::{output, tree};
+use super::{advice, output, tree};
 
 pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }: FlowCommand) -> Outcome {
     let id = match meant(api, &member, Which::InFlow)? {
@@ -56,11 +56,17 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
-    let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
+    let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable());
+    if answer.as_ref().is_err_and(|failure| failure.is("final_step_ran")) {
+        advice::note_done_parts(api, &id);
+    }
+    let answer = answer?;
     let now: Flow = answer.read()?;
     note_kept_clean_ups(&before, &now);
     warn_of_final_steps(&before, &now);
-    if !is_from {
+    if is_from {
+        note_repeated_parts(&before, &now);
+    } else {
         warn_of_rolled_back_parts(&before);
     }
     before.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
@@ -94,14 +100,26 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
     }
 }
 
+/// The runs of a step and of its parts that have succeeded.
+fn good_runs(step: &Step) -> BTreeSet<RunId> {
+    let own = step.run.iter().map(|it| (Some(it.run.id), &step.state));
+    let all = own.chain(step.parts.iter().map(|part| (part.run_id, &part.state)));
+    all.filter(|(_, state)| **state == Some(Open::Known(RunState::Succeeded))).filter_map(|(id, _)| id).collect()
+}
+
+/// A fan-out that has failed may still have done most of its work.
+fn note_repeated_parts(before: &Flow, now: &Flow) {
+    for (old, new) in before.steps.iter().zip(&now.steps).filter(|(old, _)| old.state != Some(Open::Known(RunState::Succeeded))) {
+        let done = good_runs(old);
+        if !done.is_empty() && done.is_disjoint(&good_runs(new)) {
+            note(format_args!("note: all parts of {} run again, also those that had succeeded ({})", old.name(), done.len()));
+        }
+    }
+}
+
 /// `--from` lets a resume pass the final steps that have run, whichever step it names.
 fn warn_of_final_steps(before: &Flow, now: &Flow) {
     let finals = some_of(before.steps.iter().filter(|step| step.is_final() && step.has_started()).map(|step| step.name().to_owned()));
-    let good_runs = |step: &Step| -> BTreeSet<RunId> {
-        let own = step.run.iter().map(|it| (Some(it.run.id), &step.state));
-        let all = own.chain(step.parts.iter().map(|part| (part.run_id, &part.state)));
-        all.filter(|(_, state)| **state == Some(Open::Known(RunState::Succeeded))).filter_map(|(id, _)| id).collect()
-    };
     let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !old.is_final() && !good_runs(old).is_disjoint(&good_runs(new)));
     let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
     if !finals.is_empty() && !kept.is_empty() {
