@@ -1,9 +1,10 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
+use chrono_flow_api::resume::parts_done;
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, Verdict};
 
 use super::facts::Facts;
 
@@ -38,6 +39,14 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     // The flow that counts knows best which work is left.
     let counting = facts.backfilled_flow.as_ref().filter(|flow| facts.occurrence().is_some_and(|it| it.flow_id == Some(flow.id)));
     let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
+    let steps = counting.or(facts.flow.as_ref()).filter(|_| can_repair).map_or(&[][..], |flow| &flow.steps[..]);
+    let undone = steps.iter().filter(|step| step.state != Some(RunState::Succeeded));
+    let undone = Vec::from_iter(undone.filter_map(|step| Some((step.job_name.as_deref()?, step))));
+    for (name, _) in undone.iter().filter(|(_, step)| step.parts.iter().any(|part| part.state == Some(RunState::Lost))) {
+        explanation
+            .advice
+            .push(format!("Parts of `{name}` were lost, and may be done. Every repair runs them again, so check them first."));
+    }
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
         let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id);
         explanation.advice.push(if let Some((_, obstacle)) = obstacle {
@@ -52,6 +61,10 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
         });
     } else if can_repair {
         explanation.advice.push(advice_to_repeat(facts.occurrences.first(), run));
+        for (name, done) in undone.iter().filter_map(|(name, step)| Some((name, parts_done(step)?))) {
+            let other_way = "To avoid that, do the other parts by hand, and mark the step as done";
+            explanation.advice.push(format!("A repeat also runs the parts of `{name}` that have succeeded ({done}). {other_way}."));
+        }
     }
     if let Some(pause) = facts.paused_by.as_ref().filter(|_| can_repair && facts.occurrences.len() > 1) {
         explanation.advice.push(format!("The folder `{}` is paused. End that first, or a repair skips the steps in it.", pause.folder));

@@ -143,3 +143,33 @@ fn a_backfill_does_not_leave_out_the_drained_worker_of_a_failed_part() {
     assert_eq!(site.backfill("list", &days, "missing"), "succeeded");
     site.ends("list", days[0], "failed");
 }
+
+#[test]
+fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
+    let mut site = Site::new("{name: pay, fan_out: {shards: 2}}\n{name: book, after: [pay]}");
+    site.set("pay.1", "hold");
+    let due = site.run("pay");
+    site.wait_starts("pay.1", 1);
+    let flow = format!("/runs/{}/flow", site.run_id("pay", due));
+    eventually("the first part is done", || (site.admin.get(&flow)["steps"][0]["parts"][0]["state"] == "succeeded").then_some(()));
+    site.server.kill();
+    site.server.wait_exit();
+    site.start_again();
+    site.ends("pay", due, "failed");
+
+    let run = site.run_id("pay", due);
+    let warning = "the lost work of pay, which may be done: part 1";
+    assert_has(&site.why("pay", due)["advice"], "Parts of `pay` were lost");
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
+    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
+    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, "were lost, and may be done");
+    site.clear("pay.1", "hold");
+    site.set("pay.1", "fail");
+    assert_has(site.client().ok(&format!("run resume {run} 2>&1")), warning);
+    site.wait_starts("pay.1", 2);
+    site.ends("pay", due, "failed");
+
+    site.restore();
+    assert_has(&site.why("pay", due)["advice"], "also runs the parts of `pay` that have succeeded (1)");
+    assert_has(site.client().ok(&format!("run repeat {run} --unknown 2>&1")), "also runs its parts that have succeeded");
+}

@@ -75,7 +75,8 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
     site.client().fails(&format!("run resume {run}"), &command);
     let page = site.admin.0.get(&format!("/ui/runs/{run}/repair")).text;
-    assert_has(&page, "Its parts that have succeeded (1) run again");
+    assert_has(&page, "its parts that have succeeded (1) run again");
+    assert_has(site.admin.0.get(&format!("/ui/runs/{run}")).text, "its parts that have succeeded (1) run again");
     assert_has(&page, &format!(r#"value="{}" required>Only what is left"#, site.run_id("report", due)));
 
     assert!(!site.client().ok(&format!("{command} --wait 2>&1")).contains("all parts"));

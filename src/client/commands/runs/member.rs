@@ -5,6 +5,7 @@ use serde::Deserialize;
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
 use crate::screen::{note, or_empty};
+use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::{FanOut, JobId, On, Reason, RunId, RunState, UnixMs, WorkerId};
@@ -126,6 +127,12 @@ impl Step {
         let mut ends = of_parts.chain(self.run.iter().map(|it| (&it.run.reason, &it.run.worker_id)));
         ends.find(|(reason, _)| **reason == Some(Open::Known(Reason::WorkerLost)))?.1.as_ref()
     }
+
+    /// The numbers of the parts in this state, unless the whole step has succeeded.
+    pub fn parts_in(&self, state: RunState) -> Vec<usize> {
+        let parts = self.parts.iter().enumerate().filter(|_| self.state != Some(Open::Known(RunState::Succeeded)));
+        parts.filter(|(_, part)| part.state == Some(Open::Known(state))).map(|(number, _)| number).collect()
+    }
 }
 
 impl Part {
@@ -141,6 +148,16 @@ pub fn warn_of_lost(job: &str, worker: Option<&WorkerId>) {
         note(format_args!(
             "warning: {job} was given up, but may have succeeded or still be running on {worker}. Check before it runs twice"
         ));
+    }
+}
+
+/// Warns of the parts whose work nobody knows.
+pub fn warn_of_lost_parts(flow: &Flow) {
+    for step in &flow.steps {
+        let lost = some_of(step.parts_in(RunState::Lost).into_iter().map(|number| format!("part {number}")));
+        if !lost.is_empty() {
+            note(format_args!("warning: a repair also runs the lost work of {}, which may be done: {lost}", step.name()));
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{button, icon, listed, plural};
 use chrono_flow_api::resume::{parts_done, start_of_rest};
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, RunState, Step, Verdict};
 
 use super::forms::RepairPage;
 
@@ -16,13 +16,43 @@ pub fn needs_first_step(flow: &Flow) -> bool {
     !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some()
 }
 
+/// The fan-outs with parts that were lost, and so may be done. Every repair runs those again.
+pub fn with_lost_parts(flow: &Flow) -> impl Iterator<Item = &Step> {
+    let has_lost_part = |step: &Step| step.parts.iter().any(|part| part.state == Some(RunState::Lost));
+    flow.steps.iter().filter(move |step| step.state != Some(RunState::Succeeded) && has_lost_part(step))
+}
+
+/// Names the work that a repair from a chosen step can do twice.
+pub fn done_parts(flow: &Flow) -> Markup {
+    html! {
+        @for (step, done) in flow.steps.iter().filter_map(|step| Some((step, parts_done(step)?))) {
+            p.muted { "If you begin with " bdi { (name_of(step)) } " or earlier, its parts that have succeeded (" (done) ") run again." }
+        }
+    }
+}
+
+fn lost_parts(flow: &Flow) -> Markup {
+    html! {
+        @for step in with_lost_parts(flow) {
+            div.notice.skipped {
+                (icon("warning"))
+                p { "Parts of " b { bdi { (name_of(step)) } } " were lost, and may be done. Every repair runs them again, so check them first." }
+            }
+        }
+    }
+}
+
+fn name_of(step: &Step) -> &str {
+    step.job_name.as_deref().unwrap_or("a hidden step")
+}
+
 fn final_steps_run(flow: &Flow) -> Vec<String> {
     let has_run = |step: &Step| match &step.run {
         Some(run) => Verdict::of_run(run).result.has_run(),
         None => step.state.is_some_and(|state| Verdict::of_try(state, None, false).result.has_run()),
     };
     let steps = flow.steps.iter().filter(|step| is_final(&step.after) && has_run(step));
-    steps.map(|step| step.job_name.as_deref().unwrap_or("a hidden step").to_owned()).collect()
+    steps.map(|step| name_of(step).to_owned()).collect()
 }
 
 /// `flow` is the one that counts.
@@ -34,6 +64,7 @@ pub fn choice(page: &RepairPage, flow: Option<&Flow>, clock: &Clock) -> Markup {
         Some(first) if first.verdict().has_work_left() => {
             let culprit = first.step.as_ref().map_or(Some(first.run_id), |step| step.run_id);
             html! {
+                @if let Some(flow) = flow { (lost_parts(flow)) }
                 (main_repair(page, first, flow))
                 @if let Some(culprit) = culprit { p { "If somebody did the work by hand, " a href={ "/ui/runs/" (culprit) "/mark-done" } { "mark it as done" } "." } }
             }
@@ -66,7 +97,7 @@ fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Ma
             @if let Some(step) = flow.rolled_back_fan_out() {
                 p {
                     "A step with " code { "on: failure" } " ran, and may have undone the parts of "
-                    b { bdi { (step.job_name.as_deref().unwrap_or("a hidden step")) } } " that have succeeded. Begin with that step to run all parts again."
+                    b { bdi { (name_of(step)) } } " that have succeeded. Begin with that step to run all parts again."
                 }
             }
             (first_step(page, flow))
@@ -93,17 +124,14 @@ fn own_verdict(page: &RepairPage, run: &Run) -> Verdict {
 
 fn first_step(page: &RepairPage, flow: &Flow) -> Markup {
     let (action, verb) = if flow.is_resumable { ("resume_from", "Resume") } else { ("repeat_from", "Repeat") };
-    let done_of = |run: &Run| flow.steps.iter().find(|step| step.job_id == Some(run.job_id)).and_then(parts_done);
     html! {
         form method="post" action="/ui/do" {
             fieldset.first-step {
                 legend { "Begin with" }
                 p.muted { "This step runs again, and all after it." @if flow.is_resumable { " So does all other work that is left." } }
+                (done_parts(flow))
                 @for run in starts(flow) {
                     label { input type="radio" name="run" value=(run.id) required; bdi { (run.job_name) } (result(own_verdict(page, run))) }
-                    @if let Some(done) = done_of(run) {
-                        p.muted { "Its parts that have succeeded (" (done) ") run again if you begin here or earlier." }
-                    }
                 }
                 @if let Some(run) = start_of_rest(flow) {
                     label { input type="radio" name="run" value=(run.id) required; "Only what is left: no work is gone" }

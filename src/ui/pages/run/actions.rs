@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::pages::backfills;
 use crate::pages::occurrences::due;
-use crate::pages::repair::needs_first_step;
+use crate::pages::repair::{done_parts, needs_first_step, with_lost_parts};
 use crate::time::Clock;
 use crate::widgets::{button, icon};
 use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, Trigger};
@@ -15,7 +15,7 @@ use super::page::RunPage;
 #[derive(Clone, Copy, PartialEq)]
 enum Main {
     Resume,
-    /// The user must choose the first step, or another flow counts by now.
+    /// The user must choose the first step or check lost parts, or another flow counts by now.
     Choose,
     Repeat,
     Backfill,
@@ -27,7 +27,7 @@ fn main_repair(page: &RunPage) -> Option<Main> {
     match page.step().map(|(flow, ..)| flow) {
         Some(flow) if flow.is_resumable => {
             let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
-            Some(if counts && !needs_first_step(flow) { Main::Resume } else { Main::Choose })
+            Some(if counts && !needs_first_step(flow) && with_lost_parts(flow).next().is_none() { Main::Resume } else { Main::Choose })
         }
         _ if page.job.is_none() => None,
         Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),
@@ -65,7 +65,10 @@ pub fn actions(page: &RunPage, clock: &Clock) -> Markup {
                     details.menu.others.again data-needs="operator" {
                         summary.button { "More" }
                         div {
-                            @if flow.is_some_and(|flow| flow.is_resumable) { (button("resume_from", "run", run.id, "", &html! { "Resume from this step" })) }
+                            @if let Some(flow) = flow.filter(|flow| flow.is_resumable) {
+                                (done_parts(flow))
+                                (button("resume_from", "run", run.id, "", &html! { "Resume from this step" }))
+                            }
                             (other_repairs(page, main, clock))
                             @if !is_again_main { (new_runs(page, job, clock)) }
                         }

@@ -1,7 +1,7 @@
 //! Names the repair that fits a flow.
 
 use crate::api::Api;
-use crate::commands::runs::member::{Flow, Member};
+use crate::commands::runs::member::{Flow, Member, warn_of_lost_parts};
 use crate::commands::runs::waiting::read;
 use crate::screen::note;
 use chrono_flow_api::resume::Obstacle;
@@ -13,6 +13,7 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
         return;
     }
+    warn_of_lost_parts(flow);
     if !may_repair(api) {
         note("ask somebody with the role `operator` for a repair");
     }

@@ -8,7 +8,7 @@ use crate::commands::find_job::Found;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::find::{Meant, Which, meant};
 use crate::commands::runs::flows::output;
-use crate::commands::runs::member::{Flow, warn_of_lost};
+use crate::commands::runs::member::{Flow, warn_of_lost, warn_of_lost_parts};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
@@ -17,7 +17,7 @@ use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
 use chrono_flow_api::warnings::{reads_last_success, repair_lacks_last_success};
-use chrono_flow_model::{Cause, JobId, JobSpec, OccurrenceResult, Reason, RunId};
+use chrono_flow_model::{Cause, JobId, JobSpec, OccurrenceResult, Reason, RunId, RunState};
 
 /// The newest time of the schedule is sought among this many occurrences.
 const COMPARED_MAX: u32 = 100;
@@ -36,6 +36,10 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, onl
     }
     if let Some(flow) = flow {
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
+        warn_of_lost_parts(&flow);
+        for step in flow.steps.iter().filter(|step| !step.parts_in(RunState::Succeeded).is_empty()) {
+            note(format_args!("warning: a repeat of {} also runs its parts that have succeeded", step.name()));
+        }
         // A flow that the ledger still has keeps the value, unless all of it runs anew.
         if !flow.is_resumable || from.is_none() && only.is_none() {
             warn_of_last_success(api, flow.steps.iter().filter_map(|step| step.job_id));
