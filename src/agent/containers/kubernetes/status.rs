@@ -158,6 +158,9 @@ fn pending(pod: &Value, own: &Value, events: &Value) -> State {
             "" | "ContainerCreating" | "PodInitializing" => continue,
             "ErrImageNeverPull" => State::Hopeless(registry::not_on_machine(image)),
             "ErrImagePull" | "ImagePullBackOff" => match registry::explain(image, has_login, message) {
+                PullFailure::Final(_) if has_login && lacked_login(pod, events) => {
+                    State::Pending(format!("the node could not read the login for the image `{image}`, and tries again: {message}"))
+                }
                 PullFailure::Final(why) => State::Hopeless(why),
                 PullFailure::Passing(why) => State::Pending(why),
             },
@@ -180,6 +183,15 @@ fn pending(pod: &Value, own: &Value, events: &Value) -> State {
     })
 }
 
+/// Whether each failed pull may have lacked the login. A busy kubelet that can't read the Secret of a Pod in time pulls without it.
+fn lacked_login(pod: &Value, events: &Value) -> bool {
+    let count = |reason: &str, words: &str| -> u64 {
+        let fitting = items(&events["items"]).filter(|event| event["reason"] == reason && text(&event["message"]).contains(words));
+        fitting.map(|event| event["count"].as_u64().unwrap_or(1)).fold(0, u64::saturating_add)
+    };
+    count("FailedToRetrieveImagePullSecret", text(&pod["metadata"]["name"])) >= count("Failed", "Failed to pull image").max(1)
+}
+
 /// The list has the order in which the events first happened.
 pub fn latest(events: &Value) -> Option<&Value> {
     items(&events["items"]).max_by_key(|event| time(&event["lastTimestamp"]))
@@ -191,4 +203,25 @@ pub fn is_before_own_pull_ends(pod: &Value, events: &Value) -> bool {
     let mut of_own = items(&events["items"]).filter(|event| event["involvedObject"]["fieldPath"] == own.as_str());
     let has_had_image = of_own.any(|event| matches!(text(&event["reason"]), "Pulled" | "Created" | "Started"));
     !has_had_image && latest(events).is_some_and(|event| event["reason"] == "Pulling")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_final_only_if_the_node_had_the_login() {
+        let pod = json!({"metadata": {"name": "run-1"}, "spec": {"nodeName": "n", "imagePullSecrets": [{"name": "run-1"}]}});
+        let own = json!({"image": "a", "state": {"waiting": {"reason": "ErrImagePull", "message": "401 Unauthorized"}}});
+        for (unread, failed_pulls, is_final) in [("run-1", 1, false), ("run-1", 2, true), ("of-template", 1, true)] {
+            let events = json!({"items": [
+                {"reason": "FailedToRetrieveImagePullSecret", "message": format!("Unable to retrieve some image pull secrets ({unread})")},
+                {"reason": "Failed", "message": "Failed to pull image", "count": failed_pulls},
+            ]});
+            assert_eq!(matches!(pending(&pod, &own, &events), State::Hopeless(_)), is_final, "{events}");
+        }
+        assert!(matches!(pending(&pod, &own, &Value::Null), State::Hopeless(_)));
+    }
 }
