@@ -237,7 +237,8 @@ impl Course {
             (State::Removed(why), _) => ContainerEnd::lost(now, why.clone()),
             _ => {
                 let why = self.doubt().map(|(_, why)| why).unwrap_or_default();
-                ContainerEnd::lost(now, format!("{why}. No proof of its end came within `lost_after_s`, so it may still run"))
+                let late_start = if self.events.started_at.is_none() { ", or start later, even if its job is paused" } else { "" };
+                ContainerEnd::lost(now, format!("{why}. No proof of its end came within `lost_after_s`, so it may still run{late_start}"))
             }
         }
     }

@@ -56,6 +56,16 @@ fn without_proof_a_run_stays_open_for_lost_after_s() {
 }
 
 #[test]
+fn a_container_that_is_given_up_before_its_start_says_that_it_may_start_later() {
+    let may_start = |first| {
+        let mut course = course(first);
+        course.see(at(10), State::Unknown("silent".into()));
+        course.end(at(110), None).error.expect("it says why").contains("or start later")
+    };
+    assert_eq!([State::Pending("no node".into()), RUNNING].map(may_start), [true, false]);
+}
+
+#[test]
 fn an_interrupted_command_is_no_success_whatever_its_exit_code() {
     for interruption in [Interruption::Deadline, Interruption::Memory("memory".into()), Interruption::Outside("deleted".into())] {
         let end = exit_with_0(&mut course(RUNNING), 5, Some(interruption));
