@@ -97,7 +97,7 @@ fn more_timers_than_one_request_takes_are_repeated_once_and_dismissed_ones_only_
     assert_eq!(sorted(site.notes("mail")), keys);
 
     site.patch("mail", json!({"parameters": {"WHO": {"type": "integer", "default": "1"}}}));
-    site.client().fails("timer repeat mail --since 1h", "1 more can't be repeated");
+    site.client().fails("timer repeat mail --since 1h", "1 of those that are not done can't be repeated");
     site.admin.send(&format!("POST {}/repeat-timers", site.path("mail")), json!({"cursor": "x"}), 422);
     for action in ["repeat_timers", "dismiss_timers"] {
         assert_has(site.admin.get("/audit"), action);
@@ -199,7 +199,7 @@ fn a_restore_runs_no_timer_that_the_original_may_have_run() {
     }
     ends(&site, "mail", "new", "done");
     assert_eq!([site.notes("mail"), waiting(&site, "mail")], [["new"], ["far"]]);
-    site.client().fails("timer repeat mail", "3 more can't be repeated");
+    site.client().fails("timer repeat mail", "3 of those that are not done can't be repeated");
     assert_eq!(site.notes("mail"), ["new"], "the original may have run or repaired the others");
     site.client().ok("timer repeat mail --unknown");
     site.hears("ops", &["mail recovery"]);

@@ -44,7 +44,7 @@ impl GroupTurn<'_, '_> {
         let mut outcome = success.unwrap_or_else(|| parts.outcome_of_parts(excused, at));
         let lost = parts.with_late_successes().ends().filter(|end| end.state == RunState::Lost).count();
         if let Some(error) = outcome.error.as_mut().filter(|_| lost > 0 && ledger.level() >= OCCURRENCES) {
-            *error += &format!(". Lost with a worker, and so perhaps done: {lost}");
+            *error += &format!(". {lost} of the parts may be done, because their worker was lost");
         }
 
         let first_start =

@@ -28,7 +28,7 @@ pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, 
             screen.table(&["NOT REPEATED", "RUN", "CAUSE"], rows)?;
         }
     }
-    if refused == 0 { Ok(0) } else { Err(Failure::Failed(format!("{refused} more can't be repeated"))) }
+    if refused == 0 { Ok(0) } else { Err(Failure::Failed(format!("{refused} of those that are not done can't be repeated"))) }
 }
 
 fn repeat_all(api: &Api, found: &Found, mut asked: RepeatTimers) -> Result<RepeatedTimers, Failure> {
