@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobId, JobSpec, On, Run, RunState, Stage, Step, WorkerId};
+use chrono_flow_model::{Flow, JobId, JobSpec, RunState, Stage, Step, WorkerId};
 
 /// The jobs of at most this many steps are read.
 const STEPS_READ_MAX: usize = 10;
@@ -15,8 +15,8 @@ pub enum Obstacle {
     ValueRefused { step: String, parameter: String },
     /// A roll-back may have undone the parts of this step that a resume would keep.
     RolledBack { step: String },
-    /// After a final step, a resume must name a step. This fan-out would run its good parts again, and the step `next` would not.
-    HalfDone { step: String, next: Option<String> },
+    /// After a final step, a resume must name a step. This fan-out would run its good parts again.
+    HalfDone { step: String },
 }
 
 /// The number of parts that have succeeded, if others have not.
@@ -25,25 +25,15 @@ pub fn parts_done(step: &Step) -> Option<usize> {
     (step.state != Some(RunState::Succeeded) && (1..step.parts.len()).contains(&done)).then_some(done)
 }
 
-/// The first fan-out that is half done, with its number. None if a roll-back may have undone parts.
-fn half_done(flow: &Flow) -> Option<(usize, &Step)> {
-    let is_half_done = |step: &Step| !Stage::of(&step.after).is_final() && parts_done(step).is_some();
-    flow.steps.iter().enumerate().find(|(_, step)| is_half_done(step)).filter(|_| flow.rolled_back_fan_out().is_none())
+/// Whether parts were lost, and so may be done. Every repair runs those again.
+pub fn has_lost_parts(step: &Step) -> bool {
+    step.state != Some(RunState::Succeeded) && step.parts.iter().any(|part| part.state == Some(RunState::Lost))
 }
 
-/// The run of a step behind a fan-out that is half done. A resume from it repeats no work, except that of the final steps.
-pub fn start_of_rest(flow: &Flow) -> Option<&Run> {
-    let (fan_out, _) = half_done(flow).filter(|_| flow.is_resumable)?;
-    let mut has_success_from = vec![false; flow.steps.len()];
-    for (number, step) in flow.steps.iter().enumerate().rev().filter(|(_, step)| !Stage::of(&step.after).is_final()) {
-        has_success_from[number] |= step.state == Some(RunState::Succeeded) || parts_done(step).is_some();
-        for edge in step.after.iter().filter(|edge| (edge.step as usize) < number) {
-            has_success_from[edge.step as usize] |= has_success_from[number];
-        }
-    }
-    let follows = |step: &Step| step.after.iter().any(|edge| edge.step as usize == fan_out && edge.on == On::Success);
-    let mut later = flow.steps.iter().zip(has_success_from).filter(|(step, has_success)| follows(step) && !has_success);
-    later.find_map(|(step, _)| step.run.as_ref())
+/// The first fan-out that is half done. None if a roll-back may have undone parts.
+pub fn half_done(flow: &Flow) -> Option<&Step> {
+    let is_half_done = |step: &&Step| !Stage::of(&step.after).is_final() && parts_done(step).is_some();
+    flow.steps.iter().find(is_half_done).filter(|_| flow.rolled_back_fan_out().is_none())
 }
 
 impl Obstacle {
@@ -58,8 +48,7 @@ impl Obstacle {
         }
         // After a final step, the step that writes the value may not be the first that must run again.
         if flow.has_run_final_step() {
-            let step = half_done(flow)?.1.job_name.clone()?;
-            return Some(Obstacle::HalfDone { step, next: start_of_rest(flow).map(|run| run.job_name.clone()) });
+            return Some(Obstacle::HalfDone { step: half_done(flow)?.job_name.clone()? });
         }
         if let Some(step) = flow.rolled_back_fan_out() {
             return Some(Obstacle::RolledBack { step: step.job_name.clone().unwrap_or_else(|| "STEP".to_owned()) });
@@ -88,16 +77,11 @@ impl Obstacle {
                  `chrono-flow run resume {run} {}`.",
                 flag("--from", step)
             ),
-            Obstacle::HalfDone { step, next } => {
-                let otherwise = match next {
-                    Some(next) => format!("run only what is left: `chrono-flow run resume {run} {}`", flag("--from", next)),
-                    None => "do the other parts by hand, and mark the step as done".to_owned(),
-                };
-                format!(
-                    "Some parts of `{step}` have succeeded, and a resume from it or from an earlier step runs them again. Do that only if \
-                     a final step has undone work. Otherwise {otherwise}."
-                )
-            }
+            Obstacle::HalfDone { step } => format!(
+                "Some parts of `{step}` have succeeded. To run only the other parts, and the steps that are left: \
+                 `chrono-flow run repeat {run} --rest`. If a final step has undone work, name the first step to repeat instead: \
+                 `chrono-flow run resume {run} --from STEP`."
+            ),
         }
     }
 }

@@ -67,6 +67,9 @@ pub struct RepeatRun {
     #[serde(default)]
     #[schemars(length(min = 1, max = chrono_flow_model::limits::NAME_CHARS_MAX))]
     pub only: Option<String>,
+    /// Runs only the steps and parts that are not done. Final steps get a new turn.
+    #[serde(default)]
+    pub rest: bool,
 }
 
 /// Work that somebody did by hand.

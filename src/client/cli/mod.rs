@@ -387,7 +387,10 @@ pub enum RunCommand {
         /// Repeat only this step.
         #[arg(long, value_name = "JOB", conflicts_with = "from")]
         only: Option<String>,
-        /// Also if its result is unknown, or from a backup. It may then run twice.
+        /// Run only the steps and parts that are not done. Final steps get a new turn.
+        #[arg(long, conflicts_with_all = ["from", "only"])]
+        rest: bool,
+        /// Also if its result is unknown, or from a backup. With --rest, also if parts were lost. It may then run twice.
         #[arg(long)]
         unknown: bool,
         /// Wait until the repeat ends, and show its output. Exit code: 0 if it succeeded and all work is done, otherwise 1.

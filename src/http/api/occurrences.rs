@@ -44,8 +44,10 @@ pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
 pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
     let run = request.run_id()?;
     let requester = context.caller.requester(request.key()?);
-    let RepeatRun { from, only } = json::read(request.object_or_none().await?, &context.present())?;
+    let RepeatRun { from, only, rest } = json::read(request.object_or_none().await?, &context.present())?;
     let repair = match (from, only) {
+        (None, None) if rest => RepairRequest::RepeatRest,
+        _ if rest => return Err(Misfit::value("rest", "`from` or `only` too", "one of `from`, `only` and `rest`").into()),
         (None, None) => RepairRequest::Repeat,
         (Some(name), None) => RepairRequest::RepeatFrom(vec![step_named(&context, &name, "from").await?]),
         (None, Some(name)) => RepairRequest::RepeatOnly(vec![step_named(&context, &name, "only").await?]),

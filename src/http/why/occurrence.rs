@@ -1,10 +1,10 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
-use chrono_flow_api::resume::parts_done;
+use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, RunState, Trigger, Verdict};
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
 
 use super::facts::Facts;
 
@@ -39,10 +39,9 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     // The flow that counts knows best which work is left.
     let counting = facts.backfilled_flow.as_ref().filter(|flow| facts.occurrence().is_some_and(|it| it.flow_id == Some(flow.id)));
     let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
-    let steps = counting.or(facts.flow.as_ref()).filter(|_| can_repair).map_or(&[][..], |flow| &flow.steps[..]);
-    let undone = steps.iter().filter(|step| step.state != Some(RunState::Succeeded));
-    let undone = Vec::from_iter(undone.filter_map(|step| Some((step.job_name.as_deref()?, step))));
-    for (name, _) in undone.iter().filter(|(_, step)| step.parts.iter().any(|part| part.state == Some(RunState::Lost))) {
+    let broken = counting.or(facts.flow.as_ref()).filter(|_| can_repair);
+    let steps = Vec::from_iter(broken.iter().flat_map(|flow| &flow.steps).filter_map(|step| Some((step.job_name.as_deref()?, step))));
+    for (name, _) in steps.iter().filter(|(_, step)| has_lost_parts(step)) {
         explanation
             .advice
             .push(format!("Parts of `{name}` were lost, and may be done. Every repair runs them again, so check them first."));
@@ -61,9 +60,14 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
         });
     } else if can_repair {
         explanation.advice.push(advice_to_repeat(facts.occurrences.first(), run));
-        for (name, done) in undone.iter().filter_map(|(name, step)| Some((name, parts_done(step)?))) {
-            let other_way = "To avoid that, do the other parts by hand, and mark the step as done";
-            explanation.advice.push(format!("A repeat also runs the parts of `{name}` that have succeeded ({done}). {other_way}."));
+        for (name, done) in steps.iter().filter_map(|(name, step)| Some((name, parts_done(step)?))) {
+            explanation.advice.push(format!("That also runs the parts of `{name}` that have succeeded ({done})."));
+        }
+        if let Some(root) = facts.occurrences.first().filter(|root| root.result != OccurrenceResult::Unknown)
+            && broken.and_then(half_done).is_some()
+        {
+            let unknown = if root.may_be_done() { " --unknown" } else { "" };
+            explanation.advice.push(format!("To run only what is left: `chrono-flow run repeat {} --rest{unknown}`.", run.id));
         }
     }
     if let Some(pause) = facts.paused_by.as_ref().filter(|_| can_repair && facts.occurrences.len() > 1) {

@@ -15,6 +15,8 @@ pub enum RepairRequest {
     RepeatFrom(Vec<JobId>),
     /// Runs these steps again, and those between them.
     RepeatOnly(Vec<JobId>),
+    /// Runs the steps and parts that have work left.
+    RepeatRest,
     /// Records work as done. `values` go to later steps.
     MarkDone {
         /// Empty for the run's own step.

@@ -70,6 +70,20 @@ pub fn repairs(user: &mut User, api: &Api) {
     user.uses(Form::at("", confirm).with("reason", "Loaded again"), &has("[data-live=grid]"));
     ends_as("done");
 
+    let command = "[ $CHRONO_FLOW_SHARD = 0 ]";
+    let parts =
+        api.create(json!({"name": "mend/parts", "command": command, "fan_out": {"shards": 2}, "worker_selector": {"stays": "yes"}}));
+    let after = json!([{"job": "mend/parts", "on": "flow_end"}]);
+    api.create(json!({"name": "mend/tidy", "command": "true", "after": after, "worker_selector": {"stays": "yes"}}));
+    let half_done = start(api, &parts);
+    user.has_changed(3);
+    let fails =
+        || eventually("it fails", || (api.get(&format!("/runs/{half_done}/occurrence")).json()["result"] == "failed").then_some(()));
+    fails();
+    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repeat_rest]"), &says("mend/parts"));
+    fails();
+    assert_eq!(api.runs_of(&parts).iter().filter(|run| run.state == "succeeded").count(), 1);
+
     // Without later steps, the form has no values.
     let alone = api.wait_ended(api.run_now(&step, None)["id"].as_str().unwrap()).id;
     user.has_changed(1);

@@ -43,6 +43,8 @@ const CLUSTER_EVERY: u64 = 7;
 const STAYS_FROM: u64 = 100_000;
 /// Histories from this seed on have timers, hooks, and HTTP jobs with all fields.
 const TIMERS_FROM: u64 = 400_000;
+/// Every fourth history from this seed on has repeats of the work that is left.
+const REST_FROM: u64 = 600_000;
 /// `Retry-After` with a slow clock, a failure behind many missed times, and repeats: of timers with parts, and of an idle root alone.
 const RARE_MEETINGS: [u64; 4] = [400_159, 400_089, 400_111, 400_124];
 /// These need a second controller to cut off, or to compare clocks with.
@@ -58,6 +60,10 @@ fn is_steered(seed: u64) -> bool {
 
 fn has_timers(seed: u64) -> bool {
     seed >= TIMERS_FROM
+}
+
+fn repeats_rest(seed: u64) -> bool {
+    seed >= REST_FROM && seed.is_multiple_of(4)
 }
 
 pub fn live(seed: u64) -> Coverage {
@@ -99,7 +105,7 @@ fn the_four_promises_hold_where_all_features_meet() {
     let mut failed = Vec::new();
     let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
     let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).chain((containers::FROM_SEED..).take(10));
-    for seed in seeds(SEEDS).chain(later.chain(RARE_MEETINGS).filter(|_| is_whole)) {
+    for seed in seeds(SEEDS).chain(later.chain((REST_FROM..).step_by(4).take(6)).chain(RARE_MEETINGS).filter(|_| is_whole)) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),

@@ -271,6 +271,7 @@ impl User<'_> {
                     RepairRequest::MarkDone { steps: Vec::new(), reason: "by hand".into(), values },
                 )
             }
+            10..=11 if super::repeats_rest(self.sim.seed) => ("POST /runs/{run}/repeat", Ask::Rest, RepairRequest::RepeatRest),
             choice => {
                 let from = (choice == 5 || choice < 9 && super::is_steered(self.sim.seed)).then_some(job_id);
                 if from.is_some() {

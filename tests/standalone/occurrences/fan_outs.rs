@@ -163,6 +163,7 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
     assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
     assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, "were lost, and may be done");
+    site.client().fails(&format!("run repeat {run} --rest"), "add --unknown");
     site.clear("pay.1", "hold");
     site.set("pay.1", "fail");
     assert_has(site.client().ok(&format!("run resume {run} 2>&1")), warning);
@@ -172,4 +173,18 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
     site.restore();
     assert_has(&site.why("pay", due)["advice"], "also runs the parts of `pay` that have succeeded (1)");
     assert_has(site.client().ok(&format!("run repeat {run} --unknown 2>&1")), "also runs its parts that have succeeded");
+}
+
+#[test]
+fn the_rest_of_a_fan_out_runs_when_its_flow_can_no_longer_be_resumed() {
+    let mut site = Site::new("{name: pay, fan_out: {shards: 3}}\n{name: tidy, after: [{job: pay, on: flow_end}]}");
+    site.set("pay.1", "fail");
+    let due = site.run_to("pay", "failed");
+    site.clear("pay.1", "fail");
+    let command = format!("run repeat {} --rest --unknown", site.run_id("pay", due));
+
+    site.restore();
+    assert_has(&site.why("pay", due)["advice"], &command);
+    site.client().ok(&format!("{command} --wait"));
+    assert_eq!(["pay.0", "pay.1", "pay.2", "tidy"].map(|command| site.done(command).len()), [1, 1, 1, 2]);
 }

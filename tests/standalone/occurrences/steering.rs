@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::site::{NEVER, Site, assert_has};
+use crate::server::eventually;
 
 const FLOW: &str = "{name: root, overlap: replace, notify: {to: [ops]}}
     {name: tidy, after: [{job: root, on: flow_end}], parameters: {WHO: null}, env: {NOTE: '$CHRONO_FLOW_RESULT $CHRONO_FLOW_CAUSE $WHO'}}
@@ -69,7 +70,7 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     let due = site.run_to("pay", "failed");
     site.clear("pay.1", "fail");
     let run = site.run_id("pay", due);
-    let command = format!("run resume {run} --from report");
+    let command = format!("run repeat {run} --rest");
     assert_has(&site.messages("ops", 1)[0]["data"]["text"], "repeats its parts that have succeeded");
     assert_has(&site.why("pay", due)["advice"], &command);
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
@@ -77,10 +78,12 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     let page = site.admin.0.get(&format!("/ui/runs/{run}/repair")).text;
     assert_has(&page, "its parts that have succeeded (1) run again");
     assert_has(site.admin.0.get(&format!("/ui/runs/{run}")).text, "its parts that have succeeded (1) run again");
-    assert_has(&page, &format!(r#"value="{}" required>Only what is left"#, site.run_id("report", due)));
+    assert_has(&page, r#"value="repeat_rest""#);
 
-    assert!(!site.client().ok(&format!("{command} --wait 2>&1")).contains("all parts"));
-    assert_eq!(["pay.0", "pay.1", "report"].map(|command| site.done(command).len()), [1, 1, 1]);
+    site.ask("repeat", "pay", due, json!({"rest": true, "only": "pay"}), 422);
+    assert_has(site.client().ok(&format!("{command} --wait 2>&1")), "tidy may have undone");
+    assert_eq!(["pay.0", "pay.1", "report", "tidy"].map(|command| site.done(command).len()), [1, 1, 1, 2]);
+    site.client().fails(&command, "this work is done");
 
     site.set("pay.1", "fail");
     let due = site.run_to("pay", "failed");
@@ -270,4 +273,21 @@ fn a_retry_goes_to_another_worker() {
 
 fn workers(site: &Site, job: &str) -> Vec<String> {
     site.list(&format!("{}/runs", site.path(job))).iter().filter_map(|run| Some(run["worker_id"].as_str()?.to_owned())).collect()
+}
+
+#[test]
+fn a_pause_of_a_folder_names_the_flow_that_it_cuts_short_and_its_repair() {
+    let site = Site::new("{name: shop/pay}\n{name: shop/book, after: [shop/pay]}");
+    site.set("shop/pay", "hold");
+    let due = site.run("shop/pay");
+    let run = site.run_id("shop/pay", due);
+    eventually("it runs", || (site.admin.get(&format!("/runs/{run}"))["state"] == "running").then_some(()));
+
+    let command = format!("run repeat {run} --rest");
+    assert_has(site.client().ok("folder pause shop 2>&1"), &command);
+    site.clear("shop/pay", "hold");
+    site.ends("shop/book", due, "excused");
+    site.unpause("shop");
+    site.client().ok(&format!("{command} --wait"));
+    assert_eq!(["shop/pay", "shop/book"].map(|command| site.done(command)), [[due], [due]]);
 }

@@ -115,9 +115,9 @@ impl<'a> Checks<'a> {
                 .any(|it| it.shard.is_none() && earlier.shard.is_some() && (earlier.ended..command.started).contains(&it.started));
             let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow && !is_replaced
                 || truth.is_done(root, due, Proof::Certain(command.started));
-            let follows_mark = truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone], job, due);
+            let follows_repair = truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone, Ask::Rest], job, due);
             self.demand(
-                !was_done || follows_mark || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due),
+                !was_done || follows_repair || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due),
                 DoneOnce,
                 work,
                 "work was done again, unasked",

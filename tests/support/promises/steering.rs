@@ -26,7 +26,7 @@ impl Checks<'_> {
         let is_true = result != "done" || truth.stage(job) == Truth::AT_END && earlier.iter().all(has_succeeded);
         self.demand(is_true, GreenMeansDone, work, "a final step got the wrong result");
 
-        let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::MarkDone].contains(&it.ask));
+        let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::Rest, Ask::MarkDone].contains(&it.ask));
         let repairs = calls.filter(|it| it.times.contains(&due) && it.at <= command.started).count();
         let own = truth.tries(job, due).iter().filter(|it| it.flow == command.flow && it.shard == command.shard);
         let successes = own.filter(|it| it.started < command.started && it.end == End::Succeeded && !it.was_given_up).count();

@@ -62,6 +62,8 @@ pub enum Ask {
     Redo,
     /// A repeat with `only`.
     RedoOnly,
+    /// A repeat with `rest`. Of the work that is done, only final steps may run again.
+    Rest,
     MarkDone,
     /// A cancellation or a skip.
     Cancel,

@@ -11,7 +11,7 @@ use crate::screen::{Screen, note, or_empty, text};
 use crate::times;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::open::Open;
-use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_api::views::runs::{Explanation, RepeatRun};
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::runs::ending::sentence;
 use chrono_flow_model::{Run, RunState};
@@ -44,7 +44,9 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
             }
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
-        RunCommand::Repeat { run, from, only, unknown, wait } => repair::repeat(api, screen, &run, from, only, unknown, wait),
+        RunCommand::Repeat { run, from, only, rest, unknown, wait } => {
+            repair::repeat(api, screen, &run, RepeatRun { from, only, rest }, unknown, wait)
+        }
         RunCommand::MarkDone { run, reason, values, wait } => repair::mark_done(api, screen, &run, reason, &values, wait),
         RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
         RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),

@@ -133,7 +133,8 @@ impl OccurrencesApi for EngineHandle {
             let (action, extent) = match &repair.action {
                 RepairAction::MarkDone { .. } => ("mark_done", ""),
                 RepairAction::RepeatOnly(_) => ("repeat_run", ", without later steps"),
-                RepairAction::RepeatFrom(_) | RepairAction::RepeatRest(_) | RepairAction::Resume { .. } => ("repeat_run", ""),
+                RepairAction::RepeatRest(_) => ("repeat_run", ", only what was left"),
+                RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } => ("repeat_run", ""),
             };
             let more = repair.action.jobs().len().saturating_sub(1);
             let others = if more > 0 { format!(" and {more} more") } else { String::new() };

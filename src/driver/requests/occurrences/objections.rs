@@ -88,6 +88,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             "Mark the run of such a step: chrono-flow flow show RUN",
         )
         .about(left),
+        Objection::NoRest => FlowError::new("done_already", "this work is done, or was not needed", "Only a whole repeat runs it again"),
         Objection::IsPart => {
             FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
         }

@@ -64,6 +64,8 @@ pub enum Objection {
     ValueOutdated(String, Refusal),
     /// With the steps that have work left.
     DoneAlready(Vec<String>),
+    /// A repeat of the rest would run nothing.
+    NoRest,
     IsPart,
     MayStillRun(WorkerId),
     /// A step, and the worker on which its part has failed.
@@ -96,6 +98,7 @@ impl Planner<'_> {
             RepairRequest::RepeatFrom(jobs) if !jobs.contains(&root.job_id) => RepairAction::RepeatFrom(jobs),
             RepairRequest::Repeat | RepairRequest::RepeatFrom(_) => RepairAction::RepeatFrom(vec![root.job_id]),
             RepairRequest::RepeatOnly(jobs) => RepairAction::RepeatOnly(jobs),
+            RepairRequest::RepeatRest => self.rest()?,
             RepairRequest::MarkDone { .. } if run.is_part() => return Err(Objection::IsPart),
             RepairRequest::MarkDone { steps, reason, values } => {
                 let jobs = if steps.is_empty() { vec![run.job_id] } else { steps };
@@ -104,6 +107,19 @@ impl Planner<'_> {
             }
         };
         self.plan_action(run, action, request)
+    }
+
+    /// The action that runs only the work that is left.
+    fn rest(&self) -> Result<RepairAction, Objection> {
+        let root = self.root;
+        let left = Vec::from_iter(root.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id));
+        match root.flow_id {
+            _ if !root.verdict().has_work_left() => Err(Objection::NoRest),
+            _ if root.result == OccurrenceResult::Unknown => Err(Objection::StepsUnknown),
+            Some(_) if left.is_empty() => Ok(RepairAction::RepeatRest(vec![root.job_id])),
+            Some(_) => Ok(RepairAction::RepeatRest(left)),
+            None => Ok(RepairAction::RepeatFrom(vec![root.job_id])),
+        }
     }
 
     /// Plans an action for an occurrence that has ended.

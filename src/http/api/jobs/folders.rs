@@ -1,5 +1,6 @@
 //! `/folders`: the number of jobs in each folder, its pause and its policy. `/policies`: their use.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -117,17 +118,33 @@ pub async fn save(context: &Context, path: &str, folder: Folder, policy: Option<
     Ok(engine.set_policy(path.to_owned(), policy, requester).await?)
 }
 
-/// Names the one-time jobs whose waiting run a pause of this folder would drop. No later fire makes up for it.
+/// Names the work that a pause of this folder would drop, and that no later fire makes up for.
 pub async fn pause_warnings(context: &Context, path: &str) -> Vec<String> {
-    let filter = RunFilter { states: vec![RunState::Queued, RunState::Staged], ..RunFilter::default() };
-    let selection = RunSelection { folder: Some(path.to_owned()), ..RunSelection::of(filter) };
-    let waiting = context.engine.scan_live(&selection, None, limits::PAGE_ROWS_MAX as usize).await.runs;
+    let live = async |states| {
+        let selection = RunSelection { folder: Some(path.to_owned()), ..RunSelection::of(RunFilter { states, ..RunFilter::default() }) };
+        context.engine.scan_live(&selection, None, limits::PAGE_ROWS_MAX as usize).await.runs
+    };
+    let waiting = live(vec![RunState::Queued, RunState::Staged]).await;
     let warning = |run: &Run| {
         let spec = context.engine.job(run.job_id)?.spec;
         let is_dropped = spec.at == Some(run.moved_from.unwrap_or(run.scheduled_at)) && context.engine.paused_by(&spec.name).is_none();
         is_dropped.then(|| format!("The pause drops the only run of `{}`. To run it later: chrono-flow run repeat {}", spec.name, run.id))
     };
-    waiting.iter().filter(|run| !run.is_part()).filter_map(warning).collect()
+    let mut warnings = Vec::from_iter(waiting.iter().filter(|run| !run.is_part()).filter_map(warning));
+
+    // The steps of a timer wait for the end of a pause.
+    let has_later_steps = |run: &Run| run.key.is_none() && run.flow.as_ref().is_some_and(|place| place.step + 1 < place.steps);
+    let running = live(vec![RunState::Running]).await;
+    let cut = running.iter().filter(|run| has_later_steps(run) && context.engine.paused_by(&run.job_name).is_none());
+    let one_for_each_flow = BTreeMap::from_iter(cut.filter_map(|run| Some((run.flow.as_ref()?.id, run))));
+    warnings.extend(one_for_each_flow.into_values().map(|run| {
+        format!(
+            "The flow of `{}` is under way. Its steps in this folder are skipped if their turn comes during the pause. To run them \
+             later: chrono-flow run repeat {} --rest",
+            run.job_name, run.id
+        )
+    }));
+    warnings
 }
 
 pub fn checked(context: &Context, fields: Map<String, Value>) -> Result<FolderSettings, Problem> {

@@ -52,7 +52,9 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         (action @ ("again" | "again_flow"), None) => return run_again(&context, run()?, action == "again_flow").await,
         ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
         (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
-        ("repeat" | "repeat_from" | "repeat_only" | "mark_done", None) => return repair::submit(&context, run()?, form).await,
+        ("repeat" | "repeat_from" | "repeat_only" | "repeat_rest" | "mark_done", None) => {
+            return repair::submit(&context, run()?, form).await;
+        }
         ("cells_from", None) => return repair::cells::submit(visit, job()?, Action::RepeatFrom, form).await,
         ("cells_only", None) => return repair::cells::submit(visit, job()?, Action::RepeatOnly, form).await,
         ("cells_mark", None) => return repair::cells::submit(visit, job()?, Action::Mark, form).await,

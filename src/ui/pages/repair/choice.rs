@@ -6,20 +6,14 @@ use crate::pages::flow::is_final;
 use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{button, icon, listed, plural};
-use chrono_flow_api::resume::{parts_done, start_of_rest};
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, RunState, Step, Verdict};
+use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
 
 use super::forms::RepairPage;
 
 /// Whether a step may have undone work that a plain resume would keep.
 pub fn needs_first_step(flow: &Flow) -> bool {
     !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some()
-}
-
-/// The fan-outs with parts that were lost, and so may be done. Every repair runs those again.
-pub fn with_lost_parts(flow: &Flow) -> impl Iterator<Item = &Step> {
-    let has_lost_part = |step: &Step| step.parts.iter().any(|part| part.state == Some(RunState::Lost));
-    flow.steps.iter().filter(move |step| step.state != Some(RunState::Succeeded) && has_lost_part(step))
 }
 
 /// Names the work that a repair from a chosen step can do twice.
@@ -33,7 +27,7 @@ pub fn done_parts(flow: &Flow) -> Markup {
 
 fn lost_parts(flow: &Flow) -> Markup {
     html! {
-        @for step in with_lost_parts(flow) {
+        @for step in flow.steps.iter().filter(|step| has_lost_parts(step)) {
             div.notice.skipped {
                 (icon("warning"))
                 p { "Parts of " b { bdi { (name_of(step)) } } " were lost, and may be done. Every repair runs them again, so check them first." }
@@ -101,11 +95,23 @@ fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Ma
                 }
             }
             (first_step(page, flow))
+            (rest(first, flow))
         },
         _ => html! {
             p { "All its work runs for the same due time, with the same parameters, and with the current version of each job." }
             (button("repeat", "run", first.run_id, "primary", &html! { (icon("run")) "Run it for this time" }))
+            @if let Some(flow) = flow { (rest(first, flow)) }
         },
+    }
+}
+
+/// Offers to keep the parts that have succeeded.
+fn rest(first: &Occurrence, flow: &Flow) -> Markup {
+    html! {
+        @if let Some(step) = half_done(flow).filter(|_| first.result != OccurrenceResult::Unknown) {
+            p { "Some parts of " b { bdi { (name_of(step)) } } " have succeeded. If their work is still there, keep it." }
+            (button("repeat_rest", "run", first.run_id, "", &html! { (icon("run")) "Run only what is left" }))
+        }
     }
 }
 
@@ -132,9 +138,6 @@ fn first_step(page: &RepairPage, flow: &Flow) -> Markup {
                 (done_parts(flow))
                 @for run in starts(flow) {
                     label { input type="radio" name="run" value=(run.id) required; bdi { (run.job_name) } (result(own_verdict(page, run))) }
-                }
-                @if let Some(run) = start_of_rest(flow) {
-                    label { input type="radio" name="run" value=(run.id) required; "Only what is left: no work is gone" }
                 }
             }
             button.primary name="do" value=(action) { (icon("run")) (verb) " from this step" }

@@ -6,5 +6,5 @@ pub mod cells;
 mod choice;
 mod forms;
 
-pub use choice::{choice, done_parts, needs_first_step, with_lost_parts};
+pub use choice::{choice, done_parts, needs_first_step};
 pub use forms::{RepairPage, mark_done, repeat};

@@ -4,9 +4,10 @@ use maud::{Markup, html};
 
 use crate::pages::backfills;
 use crate::pages::occurrences::due;
-use crate::pages::repair::{done_parts, needs_first_step, with_lost_parts};
+use crate::pages::repair::{done_parts, needs_first_step};
 use crate::time::Clock;
 use crate::widgets::{button, icon};
+use chrono_flow_api::resume::has_lost_parts;
 use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, Trigger};
 
 use super::page::RunPage;
@@ -27,7 +28,7 @@ fn main_repair(page: &RunPage) -> Option<Main> {
     match page.step().map(|(flow, ..)| flow) {
         Some(flow) if flow.is_resumable => {
             let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
-            Some(if counts && !needs_first_step(flow) && with_lost_parts(flow).next().is_none() { Main::Resume } else { Main::Choose })
+            Some(if counts && !needs_first_step(flow) && !flow.steps.iter().any(has_lost_parts) { Main::Resume } else { Main::Choose })
         }
         _ if page.job.is_none() => None,
         Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),

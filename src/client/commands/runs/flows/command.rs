@@ -124,7 +124,7 @@ fn warn_of_final_steps(before: &Flow, now: &Flow) {
     let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !old.is_final() && !good_runs(old).is_disjoint(&good_runs(new)));
     let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
     if !finals.is_empty() && !kept.is_empty() {
-        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. A whole repeat runs it"));
+        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. Only if so, repeat all"));
     }
 }
 

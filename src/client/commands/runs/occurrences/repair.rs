@@ -24,7 +24,8 @@ const COMPARED_MAX: u32 = 100;
 /// The commands of at most this many steps are checked.
 const JOBS_READ_MAX: usize = 20;
 
-pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, unknown: bool, wait: bool) -> Outcome {
+pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown: bool, wait: bool) -> Outcome {
+    let RepeatRun { from, only, rest } = asked;
     let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
     let id = look_up(api, screen, typed)?;
     let flow = waiting::read::<Flow>(api, &format!("/runs/{id}/flow"));
@@ -37,18 +38,21 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, onl
     if let Some(flow) = flow {
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
         warn_of_lost_parts(&flow);
-        for step in flow.steps.iter().filter(|step| !step.parts_in(RunState::Succeeded).is_empty()) {
-            note(format_args!("warning: a repeat of {} also runs its parts that have succeeded", step.name()));
+        if rest && !unknown && flow.steps.iter().any(|step| !step.parts_in(RunState::Lost).is_empty()) {
+            return Err(Failure::Failed("parts were lost, and may be done. Check them. To run them with the rest, add --unknown".into()));
+        }
+        for step in flow.steps.iter().filter(|step| !rest && !step.parts_in(RunState::Succeeded).is_empty()) {
+            note(format_args!("warning: a repeat of {} also runs its parts that have succeeded. With --rest, it would not", step.name()));
         }
         // A flow that the ledger still has keeps the value, unless all of it runs anew.
-        if !flow.is_resumable || from.is_none() && only.is_none() {
+        if !flow.is_resumable || from.is_none() && only.is_none() && !rest {
             warn_of_last_success(api, flow.steps.iter().filter_map(|step| step.job_id));
         }
     } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
         warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
         warn_of_last_success(api, [run.job_id].into_iter());
     }
-    repair(api, screen, &id, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
+    repair(api, screen, &id, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)?, rest }), wait)
 }
 
 fn warn_of_last_success(api: &Api, jobs: impl Iterator<Item = JobId>) {
@@ -111,7 +115,7 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
         note(format_args!("warning: the mark has no --value for {}, so later steps get the defaults", defaulted.join(", ")));
     }
     if !undone_by.is_empty() {
-        note(format_args!("warning: {} may have undone steps that don't run again. A whole repeat runs them", undone_by.join(", ")));
+        note(format_args!("warning: {} may have undone steps that don't run again. Only if so, repeat all", undone_by.join(", ")));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));

@@ -63,7 +63,7 @@ impl EngineGuard {
         let job = self.run_seen(run).await?.job_id;
         self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
         let steps = match request {
-            RepairRequest::Repeat => &[][..],
+            RepairRequest::Repeat | RepairRequest::RepeatRest => &[][..],
             RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
         };
         steps.iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;

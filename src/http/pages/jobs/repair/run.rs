@@ -56,6 +56,7 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
     let request = match form.text("do") {
         "repeat_from" => RepairRequest::RepeatFrom(vec![job]),
         "repeat_only" => RepairRequest::RepeatOnly(vec![job]),
+        "repeat_rest" => RepairRequest::RepeatRest,
         "mark_done" => {
             RepairRequest::MarkDone { steps: Vec::new(), reason: form.text("reason").to_owned(), values: values(form.text("values"))? }
         }
