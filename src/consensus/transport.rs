@@ -158,7 +158,10 @@ impl Transport for PeerQueues {
         }
         queue.bytes += bytes.len();
         queue.frames.push_back(bytes);
-        queue.has_frames.notify_one();
+        // The woken thread needs the lock at once, and would sleep again.
+        let has_frames = Arc::clone(&queue.has_frames);
+        drop(queues);
+        has_frames.notify_one();
         queued
     }
 
