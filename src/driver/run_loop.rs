@@ -51,6 +51,8 @@ pub struct Surroundings {
     pub spools: Arc<dyn Spools>,
     pub peers: Arc<dyn Peers>,
     pub clock: Clock,
+    /// False in a simulation, where the speed of a thread must not change the history.
+    pub has_threads: bool,
 }
 
 /// An engine that is built but not started.
@@ -64,7 +66,7 @@ pub struct Parts {
 }
 
 pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shutdown) -> Parts {
-    let Surroundings { store, consensus, shared, spools, peers, clock } = surroundings;
+    let Surroundings { store, consensus, shared, spools, peers, clock, has_threads } = surroundings;
     let (requests, inbox) = mpsc::channel(PROPOSALS_WAITING_MAX);
     let volatile = Arc::new(VolatileState::new(config.settings.skew_ms_max));
     let cluster = consensus.identity().cluster_id;
@@ -85,6 +87,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         peers,
         pulses: Pulses::default(),
         clock,
+        has_threads,
         reads: Reads::default(),
         mailer: Mailer::new(config.notify.clone()),
         settings: config.settings,
@@ -137,7 +140,15 @@ pub fn start(
         count_sessions: Arc::new(move || for_links.current().sessions_len()),
     };
     let spools = Arc::new(Connections::new(workers, shared.clone()));
-    let surroundings = Surroundings { store, consensus: consensus.clone(), shared: shared.clone(), spools, peers, clock: clock.clone() };
+    let surroundings = Surroundings {
+        store,
+        consensus: consensus.clone(),
+        shared: shared.clone(),
+        spools,
+        peers,
+        clock: clock.clone(),
+        has_threads: true,
+    };
     let Parts { handle, turns, inbox, background } = assemble(config, surroundings, shutdown.clone());
     let engine_loop = EngineLoop {
         turns,

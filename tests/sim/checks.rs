@@ -60,7 +60,10 @@ impl Sim {
         check!(NoStartAfterStop, !is_cancelled, "run {} starts, and it was said to be cancelled", launch.run);
         let job = launch.origin.job;
         let off = self.users.answers.lock().unwrap().off.get(&job).copied();
+        let error = self.witness.history.rows.get(&launch.run).and_then(|(_, row)| row.error.as_deref());
         let is_off = match off {
+            // Only if its run has said so (PROTOCOL E9).
+            _ if error.is_some_and(|error| error.contains("or start later, even if its job is paused")) => false,
             // A new ledger can't stop the runs of a lost one that no worker has reported to it (docs/guarantees.md).
             _ if self.witness.earlier.contains(&launch.run) && !self.witness.ledger.has_run(launch.run) => false,
             Some(DELETED) => true,

@@ -151,6 +151,7 @@ impl Controller {
             spools: Arc::new(outside.clone()),
             peers: Arc::new(outside.clone()),
             clock: self.clock.clock(),
+            has_threads: false,
         };
         let engine_config = EngineConfig {
             settings: Settings {

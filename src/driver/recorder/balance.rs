@@ -129,11 +129,11 @@ async fn count(inner: &EngineState, compared_to: &mut Option<i32>, index: &mut D
         let mut past = Past::between(from, to);
         while let Some(page) = past.next(inner).await? {
             let ledger = ledger.clone();
-            add(tokio::task::spawn_blocking(move || due::count_past(&ledger, &page, from, to)).await?);
+            add(inner.aside(move || due::count_past(&ledger, &page, from, to)).await?);
         }
         // The first count reads every job, so searches don't wait for it.
         let (mut lent, ledger) = (std::mem::take(index), ledger.clone());
-        let (due, updated) = tokio::task::spawn_blocking(move || (lent.count(&ledger, from, to), lent)).await?;
+        let (due, updated) = inner.aside(move || (lent.count(&ledger, from, to), lent)).await?;
         *index = updated;
         add(due);
         let due = counts.into_iter().map(|((scope, step), count)| (scope, step, count)).collect();

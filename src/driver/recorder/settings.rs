@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::requests::reads::in_turn;
 use crate::secrets::upkeep::{Upkeep, has_old_seals};
 use crate::state::pace::Pace;
 use crate::state::peers::keys;
@@ -82,7 +81,7 @@ async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
         let change = || keys.change(&opened, &recorded::settings(&ledger), (number, ledger.applied()), origin, Uuid::new_v4());
         (is_writer.then(change).flatten(), opened)
     };
-    let (change, opened) = if is_small { plan() } else { in_turn(inner.reads.searches(), plan).await };
+    let (change, opened) = if is_small { plan() } else { inner.in_turn(inner.reads.searches(), plan).await };
     inner.volatile.database.set_settings(SettingsSeen {
         is_blank: rows == 0 && stored.mark.is_none(),
         left_out: recorded::listed(&opened.left_out),

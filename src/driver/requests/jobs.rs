@@ -22,8 +22,6 @@ use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, Paus
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{JobFilter, JobPage};
 
-use super::reads::for_reader;
-
 /// How long a search waits until the database has the newest changes.
 const RECORD_WAIT: Duration = Duration::from_millis(300);
 const RECORD_LOOK: Duration = Duration::from_millis(10);
@@ -90,7 +88,7 @@ impl JobsApi for EngineHandle {
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
         }
         let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
-        for_reader(self.inner.reads.searches(), move || search::jobs(&ledger, &filter, after, limit_rows)).await
+        self.inner.for_reader(self.inner.reads.searches(), move || search::jobs(&ledger, &filter, after, limit_rows)).await
     }
 
     async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
@@ -143,7 +141,7 @@ impl JobsApi for EngineHandle {
             usual.extend(page);
         }
         let (ledger, workers) = (self.inner.shared.ledger(), self.workers());
-        for_reader(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await
+        self.inner.for_reader(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await
     }
 
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
+use tokio::task::JoinError;
 
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::EngineError;
@@ -32,30 +33,36 @@ impl EngineState {
         if ledger.unrecorded_len() + ledger.open_runs_len() as u64 <= FEW {
             return look(&ledger);
         }
-        in_turn(self.reads.searches(), move || look(&ledger)).await
+        self.in_turn(self.reads.searches(), move || look(&ledger)).await
     }
 
     /// Reads the whole ledger on a separate thread, one read at a time.
     pub async fn look_aside<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        in_turn(self.reads.searches(), move || look(&ledger)).await
+        self.in_turn(self.reads.searches(), move || look(&ledger)).await
     }
-}
 
-/// Like `in_turn`, for work that fills no cache. It ends when its reader leaves.
-pub async fn for_reader<T: Send + 'static>(turns: &Arc<Semaphore>, work: impl FnOnce() -> T + Send + 'static) -> Result<T, EngineError> {
-    let budget = Budget::of_this_reader();
-    in_turn(turns, move || budget.run(work)).await.map_err(|Abandoned| EngineError::Unavailable("the client has left".into()))
-}
+    /// Like `in_turn`, for work that fills no cache. It ends when its reader leaves.
+    pub async fn for_reader<T: Send + 'static>(
+        &self,
+        turns: &Arc<Semaphore>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, EngineError> {
+        let budget = Budget::of_this_reader();
+        self.in_turn(turns, move || budget.run(work)).await.map_err(|Abandoned| EngineError::Unavailable("the client has left".into()))
+    }
 
-/// Waits for a turn, and then calculates on a separate thread. The work keeps the turn until it ends, even if its caller has left.
-pub async fn in_turn<T: Send + 'static>(turns: &Arc<Semaphore>, work: impl FnOnce() -> T + Send + 'static) -> T {
-    let turn = turns.clone().acquire_owned().await;
-    let work = move || {
-        let _turn = turn;
-        work()
-    };
-    match tokio::task::spawn_blocking(work).await {
-        Ok(found) => found,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
+    /// Waits for a turn, and then calculates on a separate thread. The work keeps the turn until it ends, even if its caller has left.
+    pub async fn in_turn<T: Send + 'static>(&self, turns: &Arc<Semaphore>, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let turn = turns.clone().acquire_owned().await;
+        let work = move || {
+            let _turn = turn;
+            work()
+        };
+        self.aside(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    }
+
+    /// Calculates on a separate thread, if this engine has threads.
+    pub async fn aside<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+        if self.has_threads { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
     }
 }

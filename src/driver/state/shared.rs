@@ -81,6 +81,8 @@ pub struct EngineState {
     pub peers: Arc<dyn Peers>,
     pub pulses: Pulses,
     pub clock: Clock,
+    /// See [`crate::Surroundings`].
+    pub has_threads: bool,
     pub reads: Reads,
     pub mailer: Mailer,
     pub settings: Settings,

@@ -124,8 +124,11 @@ fn the_four_promises_hold_with_permanent_and_temporary_workers() {
 
 #[test]
 fn one_seed_gives_one_story() {
-    let story = || format!("{:?}", history(3, Storm::of_environment()).0);
-    assert!(story() == story());
+    // The second has timers, their repeats, and containers.
+    for seed in [3, 3_967_049_159] {
+        let story = || format!("{:?}", history(seed, Storm::of_environment()).0);
+        assert!(story() == story(), "seed {seed}");
+    }
 }
 
 /// Each of these has a meeting that only one history in hundreds has.

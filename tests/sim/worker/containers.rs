@@ -108,6 +108,12 @@ impl Containers {
 
     pub fn turn(&mut self, now: Now, runs: &mut Runs, random: &mut Random, events: &mut Vec<Event>) {
         self.sweep(now);
+        // Each has a watch of its own, so it sees a back end that responds before the next start silences that again.
+        for task in self.tasks.values_mut() {
+            if let Phase::Watching { course, boot, .. } = &mut task.phase {
+                course.see(*boot + now.boot_us / 1_000, self.backend.state(now, task.name));
+            }
+        }
         let may_start = now.boot_us < self.permit_end_us && self.backend.responds(now);
         for task in self.tasks.values_mut() {
             let Some((token, note)) = task.token.zip(self.notes.get_mut(&task.name)) else { continue };

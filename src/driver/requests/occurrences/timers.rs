@@ -91,7 +91,7 @@ pub(super) async fn repeat(
             if own.may_be_done() && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else {
-                planned.push((own, plan(&reader, family, own, now).await));
+                planned.push((own, plan(&reader, family, own, now, requester).await));
             }
         }
         let repairs = planned.iter().filter_map(|(_, repair)| repair.clone().ok());
@@ -174,12 +174,20 @@ async fn next_undone(
     Ok((families, rest))
 }
 
-async fn plan(reader: &Reader<'_>, family: &Family, root: &Occurrence, now: UnixMs) -> Result<Repair, Box<FlowError>> {
+async fn plan(
+    reader: &Reader<'_>,
+    family: &Family,
+    root: &Occurrence,
+    now: UnixMs,
+    requester: &Requester,
+) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
     if family.occurrences.first() != Some(root) {
         return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", "").into());
     }
-    let plan = plan_rest(&Planner { ledger, family, root, now }, reader.inner.request(&Requester::default()));
+    // Each repair is a request of its own.
+    let key = requester.key.as_ref().map(|key| format!("{key} {}", root.run_id));
+    let plan = plan_rest(&Planner { ledger, family, root, now }, reader.inner.request(&Requester { key, ..Requester::default() }));
     let plan = plan.map_err(|objection| in_words(reader, objection, "from"))?;
 
     // The rights of the caller were checked for today's flow.
