@@ -291,3 +291,18 @@ fn a_pause_of_a_folder_names_the_flow_that_it_cuts_short_and_its_repair() {
     site.client().ok(&format!("{command} --wait"));
     assert_eq!(["shop/pay", "shop/book"].map(|command| site.done(command)), [[due], [due]]);
 }
+
+#[test]
+fn an_idle_run_does_not_keep_the_failure_of_an_older_repair_from_its_alarm() {
+    let site = Site::new("{name: poll, idle_exit_codes: [3]}\n{name: load, after: [poll]}");
+    site.set("poll", "fail");
+    let due = site.run_to("poll", "failed");
+    site.clear("poll", "fail");
+    site.set("poll", "idle");
+    site.run_to("poll", "done");
+
+    site.set("load", "fail");
+    site.ask("mark-done", "poll", due, json!({"reason": "fetched by hand"}), 202);
+    site.ends("load", due, "failed");
+    site.has_metric("load", "failures", 1);
+}

@@ -172,7 +172,10 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
     // Without the history: a live flow has failed, and only a later success or a deletion can have ended that trouble.
     let was_live = ledger.flows.round(id).ended_in > 0 && ledger.backfill_of(id).is_none();
     let has_failed = was_live && Verdict::of_flow(&ledger.flows.verdicts(id, &flow)).result == OccurrenceResult::Failed;
-    let has_recovered = has_failed && flow.key().is_none() && ledger.has_job(flow.job()) && ledger.health().of(flow.job()).is_none();
+    // Idle work can end it too, but shows nothing about the steps that it leaves out (PROTOCOL I11).
+    let may_idle = |step: &Arc<Member>| ledger.job(step.job).is_some_and(|job| !job.spec.idle_exit_codes.is_empty());
+    let has_ended = has_failed && flow.key().is_none() && ledger.has_job(flow.job()) && ledger.health().of(flow.job()).is_none();
+    let has_recovered = has_ended && !(flow.members.len() > 1 && flow.members.iter().any(may_idle));
     overtaken.extend(has_recovered.then(|| flow.job()));
     // The success of a step does not stand for the steps after it.
     let is_overtaken = overtaken.contains(&flow.job()) && !ledger.is_step(flow.job());
