@@ -37,6 +37,9 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
         let noun = if *undone == 1 { "timer or delivery is" } else { "timers or deliveries are" };
         explanation.answer += &format!(" In all, {undone} {noun} not done.");
         explanation.advice.push(format!("To repeat those that have failed or were missed: `chrono-flow timer repeat {job}`."));
+        if facts.flow.as_ref().is_some_and(|flow| flow.has_run_final_step() || flow.rolled_back_fan_out().is_some()) {
+            explanation.advice.push("After a final step or a roll-back, that also runs the work that has succeeded.".to_owned());
+        }
     }
 }
 

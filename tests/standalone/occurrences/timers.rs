@@ -161,7 +161,7 @@ fn a_timer_is_repeated_whole_after_a_roll_back() {
     ends(&site, "sum", "ann", "failed");
     assert_has(&site.messages("ops", 1)[0]["data"]["text"], "a repeat also runs the steps that have succeeded");
     site.clear("sum.1", "fail");
-    site.client().ok("timer repeat sum");
+    assert_has(site.client().ok("timer repeat sum 2>&1"), "also runs the work that has succeeded");
     ends(&site, "sum", "ann", "done");
     assert_eq!(["sum.0", "sum.1", "undo"].map(|part| site.started(part).len()), [2, 2, 1]);
 }

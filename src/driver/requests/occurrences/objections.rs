@@ -8,7 +8,7 @@ use chrono_flow_ledger::Unfit;
 
 /// `field` is the one that names a step.
 pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
-    const REPEAT_ALL: &str = "Repeat the whole flow, without `from` and `only`";
+    const REPEAT_ALL: &str = "Repeat the whole flow, without `from`, `only` and `rest`";
     match objection {
         Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
         Objection::SeveralTimes(count) => FlowError::new(

@@ -8,7 +8,7 @@ use crate::commands::find_job::Found;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::find::{Meant, Which, meant};
 use crate::commands::runs::flows::output;
-use crate::commands::runs::member::{Flow, warn_of_lost, warn_of_lost_parts};
+use crate::commands::runs::member::{Flow, Step, warn_of_lost, warn_of_lost_parts};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
@@ -35,13 +35,15 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         let cause = "this work may be done, because its result is unknown or from a backup";
         return Err(Failure::Failed(format!("{cause}. Check it. To repeat it, add --unknown")));
     }
+    let (from, only) = (name(from)?, name(only)?);
     if let Some(flow) = flow {
+        let may_run_anew = |step: &Step| !rest && only.as_deref().is_none_or(|only| only == step.name());
         flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
         warn_of_lost_parts(&flow);
         if rest && !unknown && flow.steps.iter().any(|step| !step.parts_in(RunState::Lost).is_empty()) {
             return Err(Failure::Failed("parts were lost, and may be done. Check them. To run them with the rest, add --unknown".into()));
         }
-        for step in flow.steps.iter().filter(|step| !rest && !step.parts_in(RunState::Succeeded).is_empty()) {
+        for step in flow.steps.iter().filter(|step| may_run_anew(step) && !step.parts_in(RunState::Succeeded).is_empty()) {
             note(format_args!("warning: a repeat of {} also runs its parts that have succeeded. With --rest, it would not", step.name()));
         }
         // A flow that the ledger still has keeps the value, unless all of it runs anew.
@@ -52,7 +54,7 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
         warn_of_last_success(api, [run.job_id].into_iter());
     }
-    repair(api, screen, &id, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)?, rest }), wait)
+    repair(api, screen, &id, "repeat", json!(RepeatRun { from, only, rest }), wait)
 }
 
 fn warn_of_last_success(api: &Api, jobs: impl Iterator<Item = JobId>) {

@@ -6,10 +6,13 @@ use serde_json::json;
 
 use crate::api::{Api, Ask};
 use crate::commands::find_job::Found;
+use crate::commands::runs::member::JobFlow;
+use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
-use crate::screen::Screen;
+use crate::screen::{Screen, warn};
 use crate::times;
+use chrono_flow_model::On;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 
 /// The pause while the server has too many open repeats.
@@ -17,6 +20,12 @@ const AGAIN: Duration = Duration::from_millis(250);
 
 pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, until: Option<String>, unknown: bool) -> Outcome {
     let time = |typed: Option<String>| typed.map(|typed| times::instant(&typed, screen.now)).transpose();
+    let steps = waiting::read::<JobFlow>(api, &format!("{}/flow", found.path())).map_or(Vec::new(), |flow| flow.steps);
+    if steps.iter().any(|step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name())) {
+        warn(&[
+            "after a final step or a roll-back, this also runs the work that has succeeded. `run repeat RUN --rest` keeps it".to_owned()
+        ]);
+    }
     let all = repeat_all(api, found, RepeatTimers { since: time(since)?, until: time(until)?, unknown, cursor: None })?;
     let refused = all.refused.len();
     if screen.is_json() {
