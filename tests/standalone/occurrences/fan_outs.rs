@@ -129,6 +129,37 @@ fn a_resume_gives_no_part_another_value_than_the_step_after_it() {
 }
 
 #[test]
+fn a_fan_out_fails_if_its_repair_brings_other_values_than_its_parts_have_had() {
+    let site = Site::new(
+        "{name: list}
+         {name: sum, after: [list], fan_out: {shards: 2}, parameters: {WHO: null}}
+         {name: send, after: [sum], parameters: {WHO: null}}",
+    );
+    let mark = json!({"reason": "by hand", "values": {"WHO": "new"}});
+    for (verb, body) in [("resume", json!({})), ("repeat", json!({"rest": true})), ("mark-done", mark)] {
+        let sent = site.notes("send").len();
+        site.set_values("list", "WHO=old");
+        site.set("sum.1", "fail");
+        let due = site.run_to("list", "failed");
+        site.clear("sum.1", "fail");
+        site.set("list", "fail");
+        site.ask("repeat", "list", due, json!({"only": "list"}), 202);
+        site.ends("list", due, "failed");
+
+        site.clear("list", "fail");
+        site.set_values("list", "WHO=new");
+        site.ask(verb, "list", due, body, 202);
+        site.ends("list", due, "failed");
+        assert_has(&site.admin.get(&format!("/runs/{}", site.run_id("sum", due)))["error"], "`WHO` has got another value");
+        assert_eq!(site.notes("send").len(), sent, "{verb}");
+
+        site.ask("resume", "list", due, json!({"from": "sum"}), 202);
+        site.ends("list", due, "done");
+        assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).pop().unwrap()), ["new"; 3], "{verb}");
+    }
+}
+
+#[test]
 fn a_backfill_does_not_leave_out_the_drained_worker_of_a_failed_part() {
     let site = Site::new("{name: list}\n{name: dump, after: [list], fan_out: {each_worker: true}}");
     let _worker = site.start_worker();

@@ -117,6 +117,9 @@ impl Ledger {
             return;
         }
         if let Some(kept) = kept {
+            if !self.keeps_values(turn, at, &run, &kept) {
+                return;
+            }
             Arc::make_mut(self.parameters.entry(id).or_default()).extend(Arc::unwrap_or_clone(kept));
         }
         if self.membership(id).is_none() {

@@ -77,6 +77,19 @@ impl Ledger {
         }
         true
     }
+
+    /// Fails a resumed fan-out, and returns false, if it was handed other values than its parts that have succeeded. Later steps would
+    /// get the new ones, for which no part has worked.
+    pub(super) fn keeps_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun, of_parts: &Values) -> bool {
+        let handed = self.parameters(run.id).filter(|_| self.level() >= OCCURRENCES);
+        let changed = handed.and_then(|handed| of_parts.iter().find(|(name, old)| handed.get(*name).is_some_and(|new| new != *old)));
+        let Some((name, _)) = changed else { return true };
+        let cause =
+            format!("`{name}` has got another value since some of its parts succeeded. Resume from this step, to run all parts again");
+        self.end(turn, run, &Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Failed, None, at) });
+        self.tell_end(run.id);
+        false
+    }
 }
 
 /// None for a run without ancestors.
