@@ -80,9 +80,11 @@ pub fn repairs(user: &mut User, api: &Api) {
     let fails =
         || eventually("it fails", || (api.get(&format!("/runs/{half_done}/occurrence")).json()["result"] == "failed").then_some(()));
     fails();
-    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repeat_rest]"), &says("mend/parts"));
+    let run_of = |part: usize| api.get(&format!("/runs/{half_done}/flow")).json()["steps"][0]["parts"][part]["run_id"].clone();
+    let before = [0, 1].map(run_of);
+    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repeat_rest]"), &has("#story"));
     fails();
-    assert_eq!(api.runs_of(&parts).iter().filter(|run| run.state == "succeeded").count(), 1);
+    assert_eq!([0, 1].map(|part| run_of(part) == before[part]), [true, false]);
 
     // Without later steps, the form has no values.
     let alone = api.wait_ended(api.run_now(&step, None)["id"].as_str().unwrap()).id;
