@@ -218,11 +218,6 @@ impl Flow {
 }
 
 impl Step {
-    /// Whether parts have succeeded with other values than these.
-    pub fn has_parts_with_other(&self, values: &Values) -> bool {
-        self.parts.iter().any(Member::is_done) && values.iter().any(|(name, new)| self.given.get(name).is_some_and(|old| old != new))
-    }
-
     pub fn has_all_parts_done(&self) -> bool {
         self.parts.iter().all(|part| part.is_done() || part.is_skipped_for(Reason::Drained))
     }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Write};
-use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
 use uuid::Uuid;
 
@@ -206,8 +205,6 @@ impl Oracle {
         }
         step.parts.iter_mut().for_each(Member::reopen);
         check_eq!(FanOutHasOneResult, place.parts, Some(step.parts.len() as u32), "the number of parts of {run:?}");
-        let may_mix = ledger.level() < OCCURRENCES;
-        check!(RightValues, may_mix || !step.has_parts_with_other(&values), "{run:?} has got other values than its parts: {step:#?}");
         let kept = step.given.clone().into_iter().filter(|_| step.parts.iter().any(Member::has_succeeded));
         (step.spread, step.given) = (Some(fan_out), values.into_iter().chain(kept).collect());
     }
@@ -244,8 +241,7 @@ impl Oracle {
         }
         if run.state == RunState::Failed && run.worker_id.is_none() && !has_parts {
             let values = flow.values_for(run.job_id, &self.jobs.specs[&run.job_id]);
-            let step = flow.step(run.job_id);
-            check_eq!(RightValues, values.filter(|it| !step.has_parts_with_other(it)), None, "{run:?} fails, and its values agree");
+            check_eq!(RightValues, values, None, "{run:?} fails, and its ancestors agree");
         }
         let has_run = run.started_at.is_some() || !matches!(run.state, RunState::Skipped | RunState::Cancelled);
         flow.before.take_if(|_| has_run);

@@ -79,9 +79,12 @@ impl Ledger {
     }
 
     /// Fails a resumed fan-out, and returns false, if it was handed other values than its parts that have succeeded. Later steps would
-    /// get the new ones, for which no part has worked.
+    /// get the new ones, for which no part has worked. After other edges than `success`, it goes on with the old ones, as in release 3.
     pub(super) fn keeps_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun, of_parts: &Values) -> bool {
-        let handed = self.parameters(run.id).filter(|_| self.level() >= OCCURRENCES);
+        let place = self.membership(run.id).filter(|_| self.level() >= OCCURRENCES);
+        let is_strict =
+            place.is_some_and(|place| self.group(place.id).is_some_and(|flow| follows_only_successes(flow, place.step as usize)));
+        let handed = self.parameters(run.id).filter(|_| is_strict);
         let changed = handed.and_then(|handed| of_parts.iter().find(|(name, old)| handed.get(*name).is_some_and(|new| new != *old)));
         let Some((name, _)) = changed else { return true };
         let cause =
@@ -90,6 +93,15 @@ impl Ledger {
         self.tell_end(run.id);
         false
     }
+}
+
+/// Whether all edges on the way to this step are `on: success`.
+fn follows_only_successes(flow: &Group, step: usize) -> bool {
+    let mut is_so: Vec<bool> = Vec::new();
+    for member in &flow.members {
+        is_so.push(member.after.iter().all(|edge| edge.on == On::Success && is_so.get(edge.step as usize) == Some(&true)));
+    }
+    is_so.get(step) == Some(&true)
 }
 
 /// None for a run without ancestors.
