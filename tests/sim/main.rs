@@ -17,6 +17,7 @@ mod flood;
 mod flows;
 mod guardian;
 mod history;
+mod kept_parts;
 mod links;
 mod mending;
 mod mutations;

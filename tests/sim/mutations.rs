@@ -159,6 +159,7 @@ caught! {
     i4_overlap_only_of_root OverlapOnlyOfRoot by OneOpenFlow within 12 in flows;
     i4_members_overlap MembersOverlap by MembersApart within 12 in flows;
     i5_passes_all_values PassesAllValues by RightValues within 12 in flows;
+    i5_mixes_values MixesValues by RightValues within 1 in kept_parts;
     i6_silence_frees_lock SilenceFreesLock by LockHasRoom within 12 in flows;
     i6_takes_first_lock_only TakesFirstLockOnly by LockHasRoom | NobodyPassedOver within 12 in flows;
     i7_no_reservation NoReservation by NobodyPassedOver within 12 in flows;

@@ -156,6 +156,8 @@ pub enum Mutation {
     MembersOverlap,
     /// PROTOCOL I5: a step gets values that it does not declare.
     PassesAllValues,
+    /// PROTOCOL I5: a fan-out keeps parts that have had other values than it gets now.
+    MixesValues,
     /// PROTOCOL I6: an unreachable run holds no lock.
     SilenceFreesLock,
     /// PROTOCOL I6: only the first lock of a run is checked.

@@ -2,11 +2,12 @@
 //! single run to its worker.
 //!
 //! - `steps`: releases, values and resuming (I1, I5, I9). `edges`: edits of the graph (I2).
-//! - `parts`: a fan-out (I3). `overlap`: two flows of one root (I4).
+//! - `parts`: a fan-out (I3). `kept_parts`: its values in a repair (I5). `overlap`: two flows of one root (I4).
 //! - `locks`: holders and their queue (I6, I7). `needs`: the age of a success (I8).
 //! - `steering`: a final step, an idle root, and the worker of a flow (I10 to I12).
 
 mod edges;
+mod kept_parts;
 mod locks;
 mod needs;
 mod overlap;

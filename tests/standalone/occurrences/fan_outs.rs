@@ -160,6 +160,40 @@ fn a_fan_out_fails_if_its_repair_brings_other_values_than_its_parts_have_had() {
 }
 
 #[test]
+fn a_default_counts_among_the_values_that_parts_have_had() {
+    let site = Site::new(
+        "{name: list}
+         {name: sum, after: [list], fan_out: {shards: 2}, parameters: {WHO: all}}
+         {name: send, after: [sum], parameters: {WHO: all}}",
+    );
+    for (before, after, expected) in [("", "WHO=ann", "ann"), ("WHO=ann", "", "all")] {
+        site.set_values("list", before);
+        site.set("sum.1", "fail");
+        let due = site.run_to("list", "failed");
+        site.clear("sum.1", "fail");
+        site.set_values("list", after);
+        site.ask("repeat", "list", due, json!({"only": "list"}), 202);
+        site.ends("list", due, "failed");
+        site.resume("list", due);
+        site.ends("list", due, "failed");
+
+        site.ask("resume", "list", due, json!({"from": "sum"}), 202);
+        site.ends("list", due, "done");
+        assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).pop().unwrap()), [expected; 3]);
+    }
+
+    // A value that equals the default is no change.
+    site.set("sum.1", "fail");
+    let due = site.run_to("list", "failed");
+    site.clear("sum.1", "fail");
+    site.set_values("list", "WHO=all");
+    site.ask("repeat", "list", due, json!({"only": "list"}), 202);
+    site.ends("list", due, "failed");
+    site.resume("list", due);
+    site.ends("list", due, "done");
+}
+
+#[test]
 fn a_backfill_does_not_leave_out_the_drained_worker_of_a_failed_part() {
     let site = Site::new("{name: list}\n{name: dump, after: [list], fan_out: {each_worker: true}}");
     let _worker = site.start_worker();

@@ -113,13 +113,10 @@ impl Ledger {
         };
         // The rest of a resumed fan-out gets the values that its other parts had.
         let kept = earlier.filter(|_| members.iter().any(|part| part.has_succeeded())).and_then(|earlier| earlier.parameters.clone());
-        if members.is_empty() || !self.hand_values(turn, at, &run) {
+        if members.is_empty() || !self.hand_values(turn, at, &run) || !self.keeps_values(turn, at, &run) {
             return;
         }
         if let Some(kept) = kept {
-            if !self.keeps_values(turn, at, &run, &kept) {
-                return;
-            }
             Arc::make_mut(self.parameters.entry(id).or_default()).extend(Arc::unwrap_or_clone(kept));
         }
         if self.membership(id).is_none() {

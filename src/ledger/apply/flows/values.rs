@@ -80,19 +80,33 @@ impl Ledger {
 
     /// Fails a resumed fan-out, and returns false, if it was handed other values than its parts that have succeeded. Later steps would
     /// get the new ones, for which no part has worked. After other edges than `success`, it goes on with the old ones, as in release 3.
-    pub(super) fn keeps_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun, of_parts: &Values) -> bool {
-        let place = self.membership(run.id).filter(|_| self.level() >= OCCURRENCES);
-        let is_strict =
-            place.is_some_and(|place| self.group(place.id).is_some_and(|flow| follows_only_successes(flow, place.step as usize)));
-        let handed = self.parameters(run.id).filter(|_| is_strict);
-        let changed = handed.and_then(|handed| of_parts.iter().find(|(name, old)| handed.get(*name).is_some_and(|new| new != *old)));
-        let Some((name, _)) = changed else { return true };
+    pub(super) fn keeps_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> bool {
+        let Some(name) = changed_value(self, run).filter(|_| !mutation::is(Mutation::MixesValues)) else { return true };
         let cause =
             format!("`{name}` has got another value since some of its parts succeeded. Resume from this step, to run all parts again");
         self.end(turn, run, &Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Failed, None, at) });
         self.tell_end(run.id);
         false
     }
+}
+
+/// A parameter for which a fan-out was handed another value than its parts that have succeeded.
+fn changed_value(ledger: &Ledger, run: &OpenRun) -> Option<String> {
+    let place = ledger.membership(run.id).filter(|place| place.step > 0 && ledger.level() >= OCCURRENCES)?;
+    ledger.group(place.id).filter(|flow| follows_only_successes(flow, place.step as usize))?;
+    let parts = ledger.parts_of(place.id, place.step).filter(|parts| parts.members.iter().any(|part| part.has_succeeded()))?;
+    let job = ledger.jobs.get(&run.job)?;
+    // An edit may have added the parameter, or changed its default, in order to mend the other parts.
+    let is_unedited = parts.members.iter().all(|part| part.revision == job.head().revision);
+    let handed = ledger.parameters(run.id);
+    let has_changed = |name: &String, default: Option<&String>| match (
+        parts.parameters.as_ref().and_then(|old| old.get(name)),
+        handed.and_then(|new| new.get(name)),
+    ) {
+        (Some(old), Some(new)) => old != new,
+        (old, new) => is_unedited && old.or(default) != new.or(default),
+    };
+    job.parameters().into_iter().find(|(name, default)| has_changed(name, default.as_ref())).map(|(name, _)| name)
 }
 
 /// Whether all edges on the way to this step are `on: success`.
