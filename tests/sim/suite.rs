@@ -275,6 +275,8 @@ fn rare_histories_keep_all_rules() {
         let _name_the_seed = OnPanic(seed);
         live_in(seed, &Storm { flows_every, calendars_every: CALENDARS_EVERY, ..Storm::with(Some(focus)) });
     }
+    // A late success follows the cancellation of its retry, which had fanned out. Then the flow is resumed.
+    live_in(500_474_288, &Storm { flows_every: 2, calendars_every: CALENDARS_EVERY, ..Storm::with(None) });
 }
 
 /// The lease of the new session is over when the worker reads the answer.

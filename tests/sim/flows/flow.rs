@@ -17,6 +17,8 @@ pub struct Flow {
     pub is_cancelled: bool,
     /// It is the retry of a lost run that did not fan out, and that has turned out to be a success.
     pub is_needless: bool,
+    /// The run without a flow whose retry has begun this one.
+    pub retry_of: Option<RunId>,
     /// The steps before a resume that has not run yet.
     pub before: Option<BTreeMap<JobId, Step>>,
 }
@@ -86,7 +88,16 @@ impl Flow {
             (*job, Step { after, is_orphan, ..Step::default() })
         };
         let steps = later.iter().map(step).chain([(root.job_id, Step::default())]).collect();
-        Flow { root: root.job_id, due: root.scheduled_at, steps, resumes: 0, is_cancelled: false, is_needless: false, before: None }
+        Flow {
+            root: root.job_id,
+            due: root.scheduled_at,
+            steps,
+            resumes: 0,
+            is_cancelled: false,
+            is_needless: false,
+            retry_of: root.retry_of,
+            before: None,
+        }
     }
 
     pub fn step(&mut self, job: JobId) -> &mut Step {

@@ -266,6 +266,9 @@ impl Oracle {
     fn corrected(&mut self, id: RunId, applied: &Applied) -> Option<()> {
         if !self.members.contains_key(&id) {
             applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
+            // If its retry has ended without a start, a resume has nothing to do.
+            let retries = self.flows.values_mut().filter(|flow| flow.retry_of == Some(id)).map(|flow| flow.member(flow.root, None));
+            retries.filter(|retry| retry.end.is_some() && retry.tried.is_none()).for_each(|retry| retry.is_corrected = true);
             let retry = applied.before.open_runs().find(|run| run.retry_of == Some(id) && applied.before.is_spread(run.id))?;
             self.flows.get_mut(&self.members.get(&retry.id)?.0)?.is_needless = true;
         }
