@@ -256,6 +256,28 @@ fn a_delivery_starts_one_run_across_a_lost_ledger_and_a_restore() {
 }
 
 #[test]
+fn a_timer_with_a_lost_run_or_part_is_repeated_only_on_request() {
+    let mut site = Site::new("{name: mail}\n{name: bill}\n{name: sum, after: [bill], fan_out: {shards: 2}}");
+    let work = [("mail", "mail"), ("bill", "sum.1")];
+    for (job, command) in work {
+        site.set(command, "hold");
+        set_plain(&site, job, "order");
+        site.wait_starts(command, 1);
+    }
+    site.server.kill();
+    site.server.wait_exit();
+    site.start_again();
+    for (job, command) in work {
+        ends(&site, job, "order", "failed");
+        site.clear(command, "hold");
+        site.client().fails(&format!("timer repeat {job}"), "1 of those that are not done can't be repeated");
+        assert_eq!(site.started(command).len(), 1);
+        site.client().ok(&format!("timer repeat {job} --unknown"));
+        site.wait_starts(command, 2);
+    }
+}
+
+#[test]
 fn a_timer_without_a_worker_is_reported_by_the_default_rule() {
     let site = Site::new(MAIL);
     site.patch("mail", json!({"worker_selector": {"site": "mars"}, "start_deadline_s": 1}));

@@ -8,10 +8,10 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, Requester};
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner, RepairPlan};
 use chrono_flow_engine::query::recorded::ON_HOLD;
-use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair, RepairAction, Request};
-use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair, Request};
+use chrono_flow_model::occurrences::history::{Family, parts_of};
 use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, RepeatedTimers};
-use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, TimerName, UnixMs};
+use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
 
 use super::given_values;
@@ -88,7 +88,7 @@ pub(super) async fn repeat(
         let mut planned = Vec::new();
         for family in families {
             let Some(own) = family.of(job) else { continue };
-            if own.may_be_done() && !takes_unknown {
+            if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now, requester).await));
@@ -110,6 +110,12 @@ pub(super) async fn repeat(
         }
     }
     Ok(answer)
+}
+
+/// Whether the last try of a step or of a part was lost. Its result is `failed`, but its command may have done the work.
+fn has_lost_work(family: &Family) -> bool {
+    let counted = family.occurrences.iter().filter_map(|it| family.run(it.run_id)).filter(|run| run.state != RunState::Succeeded);
+    counted.flat_map(|run| parts_of(run, &family.runs).into_values().chain([run])).any(|run| run.state == RunState::Lost)
 }
 
 pub(super) async fn dismiss(engine: &EngineHandle, job: JobId, requester: &Requester) -> Result<(), EngineError> {
@@ -202,13 +208,10 @@ async fn plan(
 fn plan_rest(planner: &Planner<'_>, request: Request) -> Result<RepairPlan, Objection> {
     let Planner { family, root, .. } = *planner;
     let run = family.run(root.run_id).ok_or(Objection::StepsUnknown)?;
-    let mut left = Vec::from_iter(root.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id));
-    if left.is_empty() {
-        left.push(root.job_id);
-    }
-    let may_have_done_some = run.has_parts() || !left.contains(&root.job_id);
+    let first_left = root.steps.iter().find(|step| step.verdict().has_work_left());
+    let may_have_done_some = run.has_parts() || first_left.is_some_and(|step| step.job_id != root.job_id);
     if may_have_done_some && root.result != OccurrenceResult::Unknown {
-        let rest = planner.plan_action(run, RepairAction::RepeatRest(left), request)?;
+        let rest = planner.plan(run, RepairRequest::RepeatRest, request, "")?;
         if rest.undone_by.is_empty() {
             return Ok(rest);
         }

@@ -19,8 +19,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub async fn repeat(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     if form.get("sure").is_none() {
-        let text = "Each runs again, with its key, its due time and its parameters. Results that are unknown or from a backup are left \
-                    out. After a final step or a roll-back, the work that has succeeded runs again too.";
+        let text = "Each runs again, with its key, its due time and its parameters. Results that are lost, unknown or from a backup \
+                    are left out. After a final step or a roll-back, the work that has succeeded runs again too.";
         return ask(visit, job, form, "Repeat", text);
     }
     let context = visit.context;
