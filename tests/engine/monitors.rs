@@ -70,6 +70,17 @@ fn below_level_4_the_ledger_makes_the_messages_of_the_release() {
 }
 
 #[test]
+fn a_title_counts_jobs_and_not_their_runs() {
+    let mut world = world(7, "webhook");
+    let job = create(&mut world, "a", BAD);
+    for habit in [BAD, GOOD, BAD] {
+        world.habits.insert(job, habit);
+        run_minutes(&mut world, 1);
+    }
+    assert_eq!(deliver(&mut world), ["t: 1 job failed", "t: a works again"]);
+}
+
+#[test]
 fn an_incident_is_about_one_job_and_ends_when_that_job_stops_reporting_to_the_target() {
     for level in [4, 7] {
         let mut world = world(level, "pagerduty");

@@ -81,7 +81,14 @@ impl Letter {
             self.text += &format!(" {MAY_BE_REPAIRED}");
         }
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            self.text.extend(advice(ledger, run, self.occurrences.first(), may_be_repaired));
+            let advice = advice(ledger, run, self.occurrences.first(), may_be_repaired);
+            if advice.is_some() && self.occurrences.first().is_some_and(Work::has_days_of_backfill) {
+                self.text += &format!(
+                    " Each of these times needs its own repair. This has their runs: chrono-flow job history {}\nFor the time of this run:",
+                    ledger.root_of(run.job_id)
+                );
+            }
+            self.text.extend(advice);
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         if self.is_good {
@@ -189,7 +196,12 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
             // The steps before it have succeeded.
             let is_step = run.flow.as_ref().is_some_and(|place| place.step > 0);
             let from = if is_step { format!(" --from {}", run.job_id) } else { String::new() };
-            Some(format!(" To run it again for the same time: {repeat}{from}"))
+            let whole = if !is_step && work.is_some_and(|work| work.is_of_later_step) {
+                " A repeat also runs the steps that have succeeded, unless you add `--from STEP`."
+            } else {
+                ""
+            };
+            Some(format!("{whole} To run it again for the same time: {repeat}{from}"))
         }
         None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
         None => Some(match run.skipped_from {
@@ -249,7 +261,11 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
             };
             let (title, text, path) = match (*count, runs.as_slice()) {
                 (1, [(run, failures)]) => (title(*event, run, *failures), about_one(*event, run, *failures), path_of(run)),
-                _ => (title_of_many(*event, folder.as_deref().unwrap_or_default(), *count), about_many(runs, *count), path),
+                _ => (
+                    title_of_many(*event, folder.as_deref().unwrap_or_default(), jobs_among(runs.iter().map(|(run, _)| &**run), *count)),
+                    about_many(runs, *count),
+                    path,
+                ),
             };
             Letter {
                 kind: kind_of(*event),
@@ -304,7 +320,8 @@ pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) 
     } else if *count > 1 {
         letter.text = without_terminal_codes(&listed(lines, *count));
         if letter.occurrences.iter().any(|work| work.result == OccurrenceResult::Unknown) {
-            letter.title = format!("{} may not be done", many_jobs(letter.folder.as_deref().unwrap_or_default(), *count));
+            let jobs = jobs_among(letter.runs.iter(), *count);
+            letter.title = format!("{} may not be done", many_jobs(letter.folder.as_deref().unwrap_or_default(), jobs));
         }
     }
     letter
@@ -373,6 +390,11 @@ fn title(event: Event, run: &Run, failures: u32) -> String {
         Event::LongRunning => format!("{name} takes too long"),
         Event::Overdue => format!("{name} is overdue"),
     }
+}
+
+/// A job can have several of the `count` runs of a message. Each run beyond the named ones counts as another job.
+fn jobs_among<'a>(named: impl ExactSizeIterator<Item = &'a Run>, count: u64) -> u64 {
+    count.saturating_sub(named.len() as u64) + BTreeSet::from_iter(named.map(|run| run.job_id)).len() as u64
 }
 
 fn many_jobs(folder: &str, count: u64) -> String {

@@ -30,6 +30,9 @@ pub struct Work {
     pub timers: Option<TimerCount>,
     #[serde(skip)]
     pub(super) remark: Option<Remark>,
+    /// Whether the result has its cause in a step after the job.
+    #[serde(skip)]
+    pub(super) is_of_later_step: bool,
     /// The day and the parameters, as sentences. Each begins with a blank. For a deadline, the whole text.
     #[serde(skip)]
     facts: String,
@@ -80,6 +83,7 @@ impl Work {
             deadline: judged.map(|judged| judged.day.deadline),
             timers: if let Some(Remark::Timers(_, count)) = &detail.remark { Some(count.clone()) } else { None },
             remark: detail.remark.clone(),
+            is_of_later_step: detail.verdict.step > 0,
             facts: judged.map_or(facts, |judged| deadlines::in_words(ledger, judged, clock)),
             reminder: reminder(detail, clock).unwrap_or_default(),
         }
@@ -102,6 +106,11 @@ impl Work {
         let of_run = if self.deadline.is_some() { String::new() } else { of_run };
         let digest = self.timers.as_ref().map(digest_in_words).unwrap_or_default();
         self.without_run().map_or(digest + &of_run + &self.facts, str::to_owned) + &self.reminder
+    }
+
+    /// Whether it is the report of a backfill with several times that are not done.
+    pub(super) fn has_days_of_backfill(&self) -> bool {
+        matches!(self.remark, Some(Remark::Backfill { .. })) && self.not_done.len() > 1
     }
 
     pub(super) fn is_notice(&self) -> bool {
