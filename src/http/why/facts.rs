@@ -8,7 +8,8 @@ use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::{
-    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, RunId, Trigger, UnixMs, WorkerInfo,
+    AuditRecord, CalendarRevision, Job, JobFlow, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, RunId, Trigger, UnixMs,
+    WorkerInfo,
 };
 
 /// An instant without seconds stands for its whole minute.
@@ -48,6 +49,9 @@ pub struct Facts {
     pub backfilled_flow: Option<Flow>,
     /// The obstacles to a resume of these two flows, by their ids.
     pub obstacles: Vec<(RunId, Obstacle)>,
+    pub lacks_values: LacksValues,
+    /// Today's steps, if there is a flow.
+    pub today: JobFlow,
     /// Whether the role of the caller allows no repair.
     pub needs_operator: bool,
     /// The last flow of a root before the instant.
@@ -62,6 +66,14 @@ pub struct Facts {
     /// The run of a backfill for which the run of the instant waits.
     pub held_by: Option<Run>,
     pub timers: Timers,
+}
+
+/// The repeats that would be refused, because the values of earlier steps are gone.
+#[derive(Default)]
+pub struct LacksValues {
+    /// That from the step that has failed.
+    pub from: bool,
+    pub rest: bool,
 }
 
 /// The facts about the timers and deliveries of a job.

@@ -1,5 +1,6 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
+use chrono_flow_api::cautions::Caution;
 use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
@@ -46,6 +47,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
             .advice
             .push(format!("Parts of `{name}` were lost, and may be done. Every repair runs them again, so check them first."));
     }
+    explanation.advice.extend(broken.iter().flat_map(|flow| Caution::all(flow, &facts.today, None)).map(|it| it.advice(run.id)));
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
         let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id);
         explanation.advice.push(if let Some((_, obstacle)) = obstacle {
@@ -59,12 +61,16 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
             format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id)
         });
     } else if can_repair {
-        explanation.advice.push(advice_to_repeat(facts.occurrences.first(), run));
+        if facts.lacks_values.from {
+            explanation.advice.push("The values of earlier steps are no longer kept, so a repair must run those steps too.".to_owned());
+        }
+        explanation.advice.push(advice_to_repeat(facts, run));
         for (name, done) in steps.iter().filter_map(|(name, step)| Some((name, parts_done(step)?))) {
             explanation.advice.push(format!("That also runs the parts of `{name}` that have succeeded ({done})."));
         }
         if let Some(root) = facts.occurrences.first().filter(|root| root.result != OccurrenceResult::Unknown)
             && broken.and_then(half_done).is_some()
+            && !facts.lacks_values.rest
         {
             let unknown = if root.may_be_done() { " --unknown" } else { "" };
             explanation.advice.push(format!("To run only what is left: `chrono-flow run repeat {} --rest{unknown}`.", run.id));
@@ -79,10 +85,12 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     }
 }
 
-fn advice_to_repeat(root: Option<&Occurrence>, run: &Run) -> String {
+fn advice_to_repeat(facts: &Facts, run: &Run) -> String {
+    let root = facts.occurrences.first();
     let first_step = root.and_then(|root| match root.result {
         // Only a whole repeat makes it done. Nobody knows whether a manual run began a flow, so its repeat must say so.
         OccurrenceResult::Unknown => (root.is_manual && run.flow.is_none()).then_some(&*root.job_name),
+        _ if facts.lacks_values.from => None,
         _ => root.step.as_ref()?.job_name.as_deref(),
     });
     let from = first_step.map_or(String::new(), |name| format!(" --from {}", operand(name)));

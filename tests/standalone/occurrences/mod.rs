@@ -1,9 +1,11 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
-//! `site` is their server. The topics are `alarms`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`, `needs`,
-//! `parameters`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`. `promises` has a random history.
+//! `site` is their server. The topics are `alarms`, `cautions`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`,
+//! `needs`, `parameters`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
+//! `promises` has a random history.
 
 mod alarms;
+mod cautions;
 mod days;
 mod deadlines;
 mod fan_outs;

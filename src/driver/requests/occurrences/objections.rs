@@ -16,9 +16,11 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             format!("this run stands for {count} skipped times"),
             "A backfill runs them: chrono-flow job backfill JOB",
         ),
-        Objection::JobDeleted => {
-            FlowError::new("job_deleted", "the job of this work, or its root, was deleted", "Create it again, and backfill the time")
-        }
+        Objection::JobDeleted => FlowError::new(
+            "job_deleted",
+            "the job of this work, or its root, was deleted",
+            "Without a step, repeat the whole flow. A root needs a new job, and a backfill of the time",
+        ),
         Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
             "history_unknown",

@@ -1,18 +1,17 @@
 //! Plans a repeat or a mark: finds the flow to open, and checks that each step will have its values (PROTOCOL K4). Pure.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::query::flow::{ancestors, up_to};
-use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
+use chrono_flow_ledger::{End, Group, Ledger, Member, Repair, RepairAction, Request, Selection};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{
-    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, Verdict,
-    WorkerId,
+    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Verdict, WorkerId,
 };
 
 use super::live::Today;
@@ -123,7 +122,7 @@ impl Planner<'_> {
     }
 
     /// Plans an action for an occurrence that has ended.
-    pub fn plan_action(&self, run: &Run, mut action: RepairAction, request: Request) -> Result<RepairPlan, Objection> {
+    fn plan_action(&self, run: &Run, mut action: RepairAction, request: Request) -> Result<RepairPlan, Objection> {
         let root = self.root;
         if action.jobs().iter().any(|job| !self.ledger.has_job(*job)) {
             return Err(Objection::JobDeleted);
@@ -173,7 +172,7 @@ impl Planner<'_> {
         } else {
             flow.members.iter().zip(&selections).filter(|(_, it)| it.is_selected()).try_for_each(|(step, _)| self.check_workers(step))?;
             self.check_old_values(&flow, &selections, past.as_ref())?;
-            Vec::new()
+            past.iter().flat_map(|_| self.new_parameters(&flow, &selections)).collect()
         };
 
         let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
@@ -249,7 +248,7 @@ impl Planner<'_> {
         self.ledger.targets().find(|(_, target)| target.job.as_deref() == Some(name)).map(|(target, _)| target.to_owned())
     }
 
-    fn name(&self, step: &Member) -> String {
+    pub(super) fn name(&self, step: &Member) -> String {
         self.ledger.packed_job(step.job).map_or(&*step.name, |job| job.head().name).to_owned()
     }
 
@@ -260,12 +259,12 @@ impl Planner<'_> {
             .is_some_and(|job| !job.is_enabled || self.ledger.paused_until(job.name) > Some(self.now))
     }
 
-    fn is_needless(&self, job: JobId) -> bool {
+    pub(super) fn is_needless(&self, job: JobId) -> bool {
         self.family.of(job).is_some_and(|it| it.cause == Some(chrono_flow_model::Cause::NotNeeded))
     }
 
     /// The run of a step that counts.
-    fn counted(&self, job: JobId) -> Option<&Run> {
+    pub(super) fn counted(&self, job: JobId) -> Option<&Run> {
         self.family.run(self.family.of(job)?.run_id).filter(|run| run.job_id == job)
     }
 
@@ -311,33 +310,6 @@ impl Planner<'_> {
         drained_after_failure(self.ledger, self.family, step.job).map_or(Ok(()), |worker| Err(Objection::Drained(self.name(step), worker)))
     }
 
-    /// A refused value would turn work that was done into a failure. The values that a kept flow has written are left to the worker.
-    fn check_old_values(&self, flow: &Group, selections: &[Selection], past: Option<&PastFlow>) -> Result<(), Objection> {
-        for (step, number) in flow.members.iter().zip(0..).filter(|(_, number)| selections[*number as usize].is_selected()) {
-            let Some(job) = self.ledger.job(step.job) else { continue };
-            let mut given = flow.parameters.as_deref().cloned().unwrap_or_default();
-            let is_first = !step.stage().is_final() && step.after.iter().all(|edge| !is_selected(selections, edge.step));
-            if number == 0 || is_first && past.is_some() {
-                given.extend(past.and_then(|past| past.parameters.get(&number)).cloned().unwrap_or_default());
-                job.spec.declared().check(&given).map_err(|refusal| Objection::ValueOutdated(self.name(step), refusal))?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The values from the history that a step gets unless a repeated step writes them anew. The history does not say who wrote them.
-    fn reused(&self, past: &PastFlow, selections: &[Selection]) -> Vec<String> {
-        let mut names = BTreeSet::new();
-        for (number, values) in past.parameters.iter().filter(|(number, _)| is_selected(selections, **number)) {
-            let step = &past.steps.members[*number as usize];
-            let defaults = self.declared(step.job);
-            let written = values.iter().filter(|(name, value)| defaults.get(*name).and_then(Option::as_ref) != Some(value));
-            names
-                .extend(written.filter(|_| step.after.iter().any(|edge| is_selected(selections, edge.step))).map(|(name, _)| name.clone()));
-        }
-        Vec::from_iter(names)
-    }
-
     /// A flow for an occurrence that has none, or that runs anew as a whole.
     fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
@@ -375,7 +347,7 @@ impl Planner<'_> {
         Ok(Group { resumes: rounds.max().unwrap_or(0), ..self.group(steps, root) })
     }
 
-    fn group(&self, members: Vec<Arc<Member>>, with_parameters: &Run) -> Group {
+    pub(super) fn group(&self, members: Vec<Arc<Member>>, with_parameters: &Run) -> Group {
         let mut parameters = with_parameters.parameters.clone();
         // The history does not tell given values from defaults. Those of a root were never meant for later steps.
         // An unknown timer has only the given ones.
@@ -392,158 +364,15 @@ impl Planner<'_> {
     }
 
     /// The worker of the last try of the root, or else that of the first step that had one.
-    fn worker(&self) -> Option<WorkerId> {
+    pub(super) fn worker(&self) -> Option<WorkerId> {
         let tried = self.family.runs.iter().filter(|run| run.worker_id.is_some() && Verdict::of_run(run).result.has_run());
         let placed = tried.map(|run| (run, run.flow.as_deref())).filter(|(_, place)| place.map(|it| it.id) == self.root.flow_id);
         let free = placed.filter(|(_, place)| place.is_none_or(|it| it.worker.is_none()));
         free.min_by_key(|(run, place)| (place.map(|it| it.step), Reverse(run.attempt)))?.0.worker_id.clone()
     }
 
-    fn declared(&self, job: JobId) -> BTreeMap<String, Option<String>> {
+    pub(super) fn declared(&self, job: JobId) -> BTreeMap<String, Option<String>> {
         self.ledger.job(job).map(|job| job.spec.parameters).unwrap_or_default()
-    }
-
-    fn past(&self, flow: &Group, selections: &[Selection], action: &RepairAction) -> Result<PastFlow, Objection> {
-        let Occurrence { moved_from, is_manual, .. } = *self.root;
-        let mut past = PastFlow {
-            steps: flow.clone(),
-            parts: BTreeMap::new(),
-            parameters: BTreeMap::new(),
-            moved_from,
-            found_by: self.family.found_by(),
-            is_manual,
-            worker: self.worker(),
-            undone: self.family.occurrences.iter().filter(|it| it.verdict().leaves_timer_undone()).map(|it| it.job_id).collect(),
-            had_work: self.family.runs.iter().filter(|run| Verdict::of_run(run) == Verdict::DONE).map(|run| run.job_id).collect(),
-        };
-        // The values of the steps that don't run again went with the flow.
-        let has_lost_values = flow.members.iter().zip(selections).any(|(step, it)| step.has_succeeded() && !it.is_selected());
-        for ((step, selection), number) in flow.members.iter().zip(selections).zip(0..) {
-            let Some(run) = self.counted(step.job).filter(|_| step.end.is_some()) else { continue };
-            if run.has_parts() && !step.has_succeeded() {
-                let parts = Vec::from_iter(parts_of(run, &self.family.runs).values().map(|part| member_of(part, End::of(part))));
-                if run.flow.as_ref().and_then(|place| place.parts) == Some(parts.len() as u32) {
-                    past.parts.insert(number, self.group(parts, run));
-                }
-            }
-            if number == 0 || !has_lost_values {
-                continue;
-            }
-            let (mut known, mut gone) = self.earlier_parameters(flow, step, run);
-            // A step before it was repeated alone since, and may have written other values.
-            if self.is_stale(flow, selections, step, run) {
-                gone.extend(std::mem::take(&mut known).into_keys());
-            }
-            if let RepairAction::MarkDone { jobs, values, .. } = action {
-                gone.retain(|name| !values.contains_key(name) && !jobs.contains(&step.job) && !self.is_for_failure_of(flow, step, jobs));
-            }
-            // A later resume can run any step that has work left.
-            if let Some(name) = gone.pop().filter(|_| selection.is_selected() || !step.has_succeeded() && !self.is_needless(step.job)) {
-                return Err(Objection::ValueGone(self.name(step), name));
-            }
-            past.parameters.extend((!known.is_empty()).then_some((number, known)));
-        }
-        Ok(past)
-    }
-
-    /// Whether an ancestor that does not run again has run after this step.
-    fn is_stale(&self, flow: &Group, selections: &[Selection], step: &Member, run: &Run) -> bool {
-        let round = |run: &Run| run.flow.as_ref().map(|place| place.resumes);
-        let mut ancestors = BTreeSet::from_iter(step.after.iter().map(|edge| edge.step as usize));
-        while let Some(number) = ancestors.pop_last() {
-            let Some(ancestor) = flow.members.get(number) else { continue };
-            if !selections[number].is_selected() && self.counted(ancestor.job).is_some_and(|its| round(its) > round(run)) {
-                return true;
-            }
-            ancestors.extend(ancestor.after.iter().map(|edge| edge.step as usize).filter(|parent| *parent < number));
-        }
-        false
-    }
-
-    fn is_for_failure_of(&self, flow: &Group, step: &Member, parents: &[JobId]) -> bool {
-        let is_parent = |number: u32| flow.members.get(number as usize).is_some_and(|it| parents.contains(&it.job));
-        step.after.iter().any(|edge| edge.on == On::FlowFailure || edge.on == On::Failure && is_parent(edge.step))
-    }
-
-    /// The parameters that a step had or would have had, and the names of those that the history can't tell.
-    fn earlier_parameters(&self, flow: &Group, step: &Member, run: &Run) -> (Values, Vec<String>) {
-        let has_started = |run: &&Run| run.started_at.is_some() && run.trigger != Trigger::MarkDone;
-        // A mark has no parameters, but the try before it has.
-        let run = run.retry_of.filter(|_| run.trigger == Trigger::MarkDone).and_then(|before| self.family.run(before)).unwrap_or(run);
-        let is_unchanged = self.ledger.packed_job(step.job).is_some_and(|job| job.head().revision == run.job_revision);
-        // A parent that fails writes no values. So its roll-back gets what the parent was given.
-        let failing = step.after.iter().filter(|edge| edge.on == On::Failure && step.after.len() == 1);
-        // A final step gets what another final step was given, or else the last step before it.
-        let number = run.flow.as_ref().map_or(0, |place| place.step as usize);
-        let sources =
-            failing.map(|edge| edge.step as usize).chain(flow.sources_of_final(number).rev()).filter_map(|it| flow.members.get(it));
-        let is_twin =
-            |other: &&Arc<Member>| step.stage().is_final() && other.stage().is_final() && split(&other.name).0 == split(&step.name).0;
-        let sources = flow.members.iter().filter(is_twin).chain(sources).filter_map(|source| self.counted(source.job));
-        let sources = Vec::from_iter(sources.filter(has_started));
-        let of_parent = |name: &String| {
-            sources
-                .iter()
-                .find_map(|it| it.parameters.get(name).filter(|value| self.declared(it.job_id).get(name) != Some(&Some((*value).clone()))))
-        };
-
-        let mut known = Values::new();
-        let mut gone = Vec::new();
-        for (name, default) in self.declared(step.job) {
-            match if has_started(&run) { run.parameters.get(&name) } else { of_parent(&name) } {
-                Some(value) => drop(known.insert(name, value.clone())),
-                None if has_started(&run) && (is_unchanged || default.is_some()) => {}
-                None => gone.push(name),
-            }
-        }
-        (known, gone)
-    }
-
-    /// The values of a mark must be those that later steps need. Returns the parameters that get their defaults.
-    fn check_values(
-        &self,
-        flow: &Group,
-        selections: &[Selection],
-        past: Option<&PastFlow>,
-        marked: &[JobId],
-        values: &Values,
-    ) -> Result<Vec<String>, Objection> {
-        let later = || {
-            flow.members
-                .iter()
-                .zip(0..)
-                .zip(selections)
-                .filter(|((step, _), it)| it.is_selected() && !marked.contains(&step.job))
-                .map(|(step, _)| step)
-        };
-        if let Some(name) = values.keys().find(|name| later().all(|(step, _)| !self.declared(step.job).contains_key(*name))) {
-            return Err(Objection::ValueUnused(name.clone()));
-        }
-        // Earlier steps have not written their values either, so a default would be a guess.
-        let is_ahead =
-            flow.members.iter().any(|step| marked.contains(&step.job) && step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)));
-        let mut defaulted = BTreeSet::new();
-        for (step, number) in later().filter(|(step, _)| !self.is_for_failure_of(flow, step, marked) && !self.is_needless(step.job)) {
-            let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
-            let has_source = |name: &str| {
-                given.iter().flatten().any(|it| it.contains_key(name)) || flow.members.iter().any(|it| it.values.contains_key(name))
-            };
-            let Some(job) = self.ledger.job(step.job) else { continue };
-            // An empty value stands for one that a step in between writes.
-            let has_step_between =
-                later().any(|(other, its)| other.stage() < step.stage() || step.after.iter().any(|edge| edge.step == its));
-            let mut meant = values.clone();
-            meant.retain(|_, value| !(value.is_empty() && has_step_between));
-            job.spec.declared().check_given(&meant).map_err(|refusal| Objection::ValueRefused(self.name(step), refusal))?;
-            for parameter in job.spec.declared().iter().filter(|parameter| !has_source(parameter.name)) {
-                let is_needed = if parameter.default.is_some() { is_ahead } else { !parameter.is_optional() };
-                if is_needed {
-                    return Err(Objection::ValueMissing(self.name(step), parameter.name.to_owned()));
-                }
-                defaulted.insert(parameter.name.to_owned());
-            }
-        }
-        Ok(Vec::from_iter(defaulted))
     }
 }
 
@@ -552,10 +381,6 @@ pub fn drained_after_failure(ledger: &Ledger, family: &Family, step: JobId) -> O
     let whole = family.run(family.of(step)?.run_id).filter(|run| run.job_id == step)?;
     let failed = parts_of(whole, &family.runs).into_values().filter(|part| part.state.is_failure());
     failed.filter_map(|part| part.flow.as_ref()?.worker.clone()).find(|worker| ledger.is_drained(worker))
-}
-
-fn is_selected(selections: &[Selection], step: u32) -> bool {
-    selections.get(step as usize).is_some_and(|it| it.is_selected())
 }
 
 /// The named steps, and all on a path between two of them. Without those, the later step would not wait for the earlier one.
@@ -576,7 +401,7 @@ fn with_steps_between(flow: &Group, action: &RepairAction) -> Vec<JobId> {
     jobs
 }
 
-fn member_of(run: &Run, end: End) -> Arc<Member> {
+pub(super) fn member_of(run: &Run, end: End) -> Arc<Member> {
     Arc::new(Member {
         job: run.job_id,
         name: run.job_name.as_str().into(),

@@ -1,6 +1,7 @@
 //! `GET /jobs/{id}/explain`: fetches the facts from which `crate::why` explains why a job ran, or did not run.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::StatusCode;
 
@@ -10,15 +11,15 @@ use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use crate::why::{self, Facts, MINUTE_MS, Present, Timers};
+use crate::why::{self, Facts, LacksValues, MINUTE_MS, Present, Timers};
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
-use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::{
-    AuditRecord, BackfillRequest, DeadlineState, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason, Run,
-    RunId, RunState, UnixMs, WorkerId, WorkerState,
+    AuditRecord, BackfillRequest, DeadlineState, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason,
+    RepairRequest, Run, RunId, RunState, UnixMs, WorkerId, WorkerState,
 };
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
@@ -31,6 +32,8 @@ const STEPS_MAX: usize = 50;
 const STEP_WARNINGS_MAX: usize = 5;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
+/// The answer waits this long for the trial of repairs, which needs a leader.
+const TRIAL_WAIT: Duration = Duration::from_secs(2);
 
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
@@ -75,6 +78,12 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     }
     facts.timers = timers;
     facts.obstacles = facts.flow.iter().chain(&facts.backfilled_flow).filter_map(|flow| obstacle(context, flow)).collect();
+    if facts.flow.is_some() || facts.backfilled_flow.is_some() {
+        facts.today = context.engine.job_flow(id);
+    }
+    if let Some(root) = facts.occurrences.first().filter(|root| root.result.is_undone()) {
+        facts.lacks_values = tokio::time::timeout(TRIAL_WAIT, try_repairs(context, root)).await.unwrap_or_default();
+    }
     facts.needs_operator = !context.caller.rights.over_any().has(Permit::Operate);
     let mut explanation = Explanation { at, ..why::explain(&facts) };
     for other in facts.others_of_day().unwrap_or_default() {
@@ -109,6 +118,18 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
 fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
     let is_ready = |id: &WorkerId| context.engine.workers().iter().any(|worker| worker.id == *id && worker.state == WorkerState::Ready);
     Some((flow.id, Obstacle::find(flow, |id| Some(context.engine.job(id)?.spec), is_ready)?))
+}
+
+/// Plans the repairs that keep work, without beginning them.
+async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
+    let requester = context.caller.requester(None);
+    // If the refusal names no step, a whole repeat lacks the values too.
+    let is_refused = async |asked| {
+        let plan = context.engine.preview_repair(root.run_id, asked, &requester).await;
+        matches!(plan, Err(EngineError::Flow(error)) if error.code == "values_gone" && !error.jobs.is_empty())
+    };
+    let Some(step) = root.step.as_ref().and_then(|step| step.job_id) else { return LacksValues::default() };
+    LacksValues { from: is_refused(RepairRequest::RepeatFrom(vec![step])).await, rest: is_refused(RepairRequest::RepeatRest).await }
 }
 
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {

@@ -207,7 +207,7 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             }
             (line("Keeps its old result", &plan.stale))
             (line("Old value, unless a step writes it", &plan.reused))
-            (line("Default, unless you give a value", &plan.defaulted))
+            (line("Default, because it has no value", &plan.defaulted))
         }
         @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }
         @if !plan.undone_by.is_empty() {

@@ -5,15 +5,16 @@ use maud::{Markup, html};
 use crate::pages::flow::is_final;
 use crate::pages::occurrences::result;
 use crate::time::Clock;
-use crate::widgets::{button, icon, listed, plural};
+use crate::widgets::{button, icon, listed, plural, prose};
+use chrono_flow_api::cautions::Caution;
 use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
 
 use super::forms::RepairPage;
 
-/// Whether a step may have undone work that a plain resume would keep.
+/// Whether a plain resume would keep work that a step may have undone, or that no longer fits.
 pub fn needs_first_step(flow: &Flow) -> bool {
-    !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some()
+    !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some() || !Caution::of_results(flow, None).is_empty()
 }
 
 /// Names the work that a repair from a chosen step can do twice.
@@ -31,6 +32,17 @@ fn lost_parts(flow: &Flow) -> Markup {
             div.notice.skipped {
                 (icon("warning"))
                 p { "Parts of " b { bdi { (name_of(step)) } } " were lost, and may be done. Every repair runs them again, so check them first." }
+            }
+        }
+    }
+}
+
+fn cautions(page: &RepairPage, flow: &Flow) -> Markup {
+    html! {
+        @for caution in Caution::all(flow, page.flow, None) {
+            div.notice.skipped {
+                (icon("warning"))
+                p { (prose(&caution.text)) @if let Some(step) = caution.start { " To avoid that, begin with " b { bdi { (step) } } "." } }
             }
         }
     }
@@ -58,7 +70,7 @@ pub fn choice(page: &RepairPage, flow: Option<&Flow>, clock: &Clock) -> Markup {
         Some(first) if first.verdict().has_work_left() => {
             let culprit = first.step.as_ref().map_or(Some(first.run_id), |step| step.run_id);
             html! {
-                @if let Some(flow) = flow { (lost_parts(flow)) }
+                @if let Some(flow) = flow { (lost_parts(flow)) (cautions(page, flow)) }
                 (main_repair(page, first, flow))
                 @if let Some(culprit) = culprit { p { "If somebody did the work by hand, " a href={ "/ui/runs/" (culprit) "/mark-done" } { "mark it as done" } "." } }
             }

@@ -84,6 +84,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
             @if place.is_some() && !later.is_empty() { (choice("repeat_only", "", "Repeat only this step")) }
         }
         @if is_step { (named("If you repeat from this step, these can get an old value that no step writes anew", with_values)) }
+        @if is_step { p.muted { "A parameter that you have added since can get its default, unless the step that writes it runs again." } }
         @if place.is_some() { (named("If you repeat only this step, these keep their old results, and are stale", stale)) }
     };
     page.around("Repeat", &content, clock)

@@ -4,16 +4,18 @@ use crate::api::Api;
 use crate::commands::runs::member::{Flow, Member, warn_of_lost_parts};
 use crate::commands::runs::waiting::read;
 use crate::screen::note;
+use chrono_flow_api::cautions::Caution;
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
-use chrono_flow_model::{Permit, Reason, WorkerId, WorkerState};
+use chrono_flow_model::{JobId, Permit, Reason, WorkerId, WorkerState};
 
 pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
         return;
     }
     warn_of_lost_parts(flow);
+    warn_of_cautions(api, id, None);
     if !may_repair(api) {
         note("ask somebody with the role `operator` for a repair");
     }
@@ -29,6 +31,15 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
         ));
     } else {
         note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
+    }
+}
+
+/// For a repair that keeps the work that has succeeded, except that after `from`.
+pub fn warn_of_cautions(api: &Api, id: &str, from: Option<JobId>) {
+    let Some(flow) = read::<chrono_flow_model::Flow>(api, &format!("/runs/{id}/flow")) else { return };
+    let today = flow.steps.first().and_then(|root| read(api, &format!("/jobs/{}/flow", root.job_id?))).unwrap_or_default();
+    for caution in Caution::all(&flow, &today, from) {
+        note(format_args!("warning: {}", caution.advice(id)));
     }
 }
 

@@ -55,6 +55,8 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     warn_of_lost_parts(&before);
+    advice::warn_of_cautions(api, &id, from.as_ref().map(|from| from.job.id));
+    let paused = paused_steps(api, &before);
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable());
@@ -71,11 +73,23 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
         warn_of_rolled_back_parts(&before);
     }
     before.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
+    if !paused.is_empty() {
+        note(format_args!("warning: these steps are paused, so they don't run now: {paused}"));
+    }
     if wait {
         note("the flow is resumed"); // An error of the wait must not look like a refusal.
         return output::wait_for_flow(api, screen, &id, Some(&before));
     }
     answer.show(screen, |flow| tree::show(api, screen, flow, &id))
+}
+
+/// The names of the paused steps that have work left. A repair runs a paused root.
+fn paused_steps(api: &Api, flow: &Flow) -> String {
+    let root = flow.steps.first().and_then(|root| root.job_id);
+    let today = root.and_then(|root| waiting::read::<JobFlow>(api, &format!("/jobs/{root}/flow")));
+    let is_paused = |step: &&Step| today.iter().flat_map(|it| &it.steps).any(|it| it.is_paused && it.job_id == step.job_id);
+    let left = flow.steps.iter().skip(1).filter(|step| step.job_id.is_some() && step.state != Some(Open::Known(RunState::Succeeded)));
+    some_of(left.filter(is_paused).map(|step| step.name().to_owned()))
 }
 
 /// A job means its newest flow. If that was idle, it means the one that keeps the job in trouble.
@@ -97,7 +111,7 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
     let names = some_of(clean_ups.map(|(step, _)| step.name().to_owned()));
     if !names.is_empty() {
         note(format_args!("note: these steps have succeeded, so they don't run again after their parents: {names}"));
-        note("`run resume --from JOB` repeats JOB and all steps after it. `job run JOB` runs it alone");
+        note("`run resume --from JOB` repeats JOB and all steps after it. `run repeat RUN --only JOB` runs it alone, for the same time");
     }
 }
 
@@ -118,10 +132,11 @@ fn note_repeated_parts(before: &Flow, now: &Flow) {
     }
 }
 
-/// `--from` lets a resume pass the final steps that have run, whichever step it names.
+/// `--from` lets a resume pass the final steps that have run, whichever step it names. A roll-back stops no resume.
 fn warn_of_final_steps(before: &Flow, now: &Flow) {
-    let finals = some_of(before.steps.iter().filter(|step| step.is_final() && step.has_started()).map(|step| step.name().to_owned()));
-    let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !old.is_final() && !good_runs(old).is_disjoint(&good_runs(new)));
+    let may_undo = |step: &Step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name());
+    let finals = some_of(before.steps.iter().filter(|step| may_undo(step) && step.has_started()).map(|step| step.name().to_owned()));
+    let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !may_undo(old) && !good_runs(old).is_disjoint(&good_runs(new)));
     let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
     if !finals.is_empty() && !kept.is_empty() {
         note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. Only if so, repeat all"));

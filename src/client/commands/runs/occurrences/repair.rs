@@ -7,7 +7,7 @@ use crate::cli::Format;
 use crate::commands::find_job::Found;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::find::{Meant, Which, meant};
-use crate::commands::runs::flows::output;
+use crate::commands::runs::flows::{advice, output};
 use crate::commands::runs::member::{Flow, Step, warn_of_lost, warn_of_lost_parts};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
@@ -43,6 +43,9 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         if rest && !unknown && flow.steps.iter().any(|step| !step.parts_in(RunState::Lost).is_empty()) {
             return Err(Failure::Failed("parts were lost, and may be done. Check them. To run them with the rest, add --unknown".into()));
         }
+        if rest {
+            advice::warn_of_cautions(api, &id, None);
+        }
         for step in flow.steps.iter().filter(|step| may_run_anew(step) && !step.parts_in(RunState::Succeeded).is_empty()) {
             note(format_args!("warning: a repeat of {} also runs its parts that have succeeded. With --rest, it would not", step.name()));
         }
@@ -67,7 +70,9 @@ fn warn_of_last_success(api: &Api, jobs: impl Iterator<Item = JobId>) {
 
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
     let mark = MarkDone { reason, values: read_pairs("--value", values)? };
-    repair(api, screen, &look_up(api, screen, typed)?, "mark-done", json!(mark), wait)
+    let id = look_up(api, screen, typed)?;
+    advice::warn_of_cautions(api, &id, None);
+    repair(api, screen, &id, "mark-done", json!(mark), wait)
 }
 
 /// A job means its last occurrence. The last run of a skipped step would be that of an earlier day.
@@ -114,7 +119,12 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
         note(format_args!("warning: unless they are written anew, later steps get the old values of {names}. A whole repeat drops them"));
     }
     if !defaulted.is_empty() {
-        note(format_args!("warning: the mark has no --value for {}, so later steps get the defaults", defaulted.join(", ")));
+        let names = defaulted.join(", ");
+        if verb == "mark-done" {
+            note(format_args!("warning: the mark has no --value for {names}, so later steps get the defaults"));
+        } else {
+            note(format_args!("warning: what earlier steps may have written for {names} is gone, so later steps get the defaults"));
+        }
     }
     if !undone_by.is_empty() {
         note(format_args!("warning: {} may have undone steps that don't run again. Only if so, repeat all", undone_by.join(", ")));

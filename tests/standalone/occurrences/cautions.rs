@@ -1,0 +1,133 @@
+//! A repair that keeps work warns of its surprises, and the advice names one that the server accepts.
+
+use serde_json::json;
+
+use super::site::{Site, assert_has, past_days};
+
+/// Lets these commands fail for one run of the flow of `list`. Returns its due time, and the run of `list`.
+fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
+    commands.iter().for_each(|command| site.set(command, "fail"));
+    let due = site.run_to("list", "failed");
+    commands.iter().for_each(|command| site.clear(command, "fail"));
+    (due, site.run_id("list", due))
+}
+
+#[track_caller]
+fn assert_all_warn(site: &Site, due: i64, warning: &str) {
+    let run = site.run_id("list", due);
+    assert_has(&site.why("list", due)["advice"], warning);
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
+    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, warning);
+}
+
+fn repair(site: &Site, how: &str, run: &str) -> String {
+    site.client().ok(&format!("run {how} {run} --wait 2>&1"))
+}
+
+#[test]
+fn a_failed_step_may_bring_other_values_than_parts_have_had() {
+    const WARNING: &str = "may write other values";
+    let site = Site::new("{name: list}\n{name: sum, after: [{job: list, on: done}], fan_out: {shards: 2}, parameters: {WHO: all}}");
+    for (how, warns) in [("resume", true), ("repeat --rest", true), ("resume --from list", false)] {
+        let (due, run) = fail(&site, &["list", "sum.1"]);
+        assert_all_warn(&site, due, WARNING);
+        assert_has(&site.why("list", due)["advice"], &format!("run repeat {run} --from list"));
+        assert_eq!(repair(&site, how, &run).contains(WARNING), warns, "{how}");
+    }
+}
+
+#[test]
+fn the_step_after_a_fallback_would_run_without_its_cause() {
+    const WARNING: &str = "follows a step for the failure of";
+    let site = Site::new(
+        "{name: list}
+         {name: load, after: [list]}
+         {name: spare, after: [{job: load, on: failure}]}
+         {name: send, after: [spare], parameters: {WHO: null}}",
+    );
+    let (due, run) = fail(&site, &["load", "send"]);
+    assert_all_warn(&site, due, WARNING);
+    assert!(!repair(&site, "repeat --from load", &run).contains(WARNING));
+    assert_eq!(site.started("send").len(), 1);
+
+    let (_, run) = fail(&site, &["load", "send"]);
+    assert_has(repair(&site, "resume", &run), WARNING);
+
+    let (_, run) = fail(&site, &["load"]);
+    let said = repair(&site, "resume", &run);
+    assert!(said.contains("spare may have undone work that does not run again: list") && !said.contains(WARNING), "{said}");
+    // `job run` would roll back today's work.
+    assert!(said.contains("run repeat RUN --only JOB") && !said.contains("job run"), "{said}");
+}
+
+#[test]
+fn an_edit_has_added_a_step_or_ended_a_fan_out() {
+    let site = Site::new("{name: list}\n{name: sum, after: [list], fan_out: {shards: 2}}");
+    let (due, run) = fail(&site, &["sum.1"]);
+    assert!(!site.client().ok(&format!("flow show {run} 2>&1")).contains("warning"));
+    site.add("{name: gate, after: [list]}");
+    site.patch("sum", json!({"fan_out": null}));
+    let warnings = ["only a whole repeat runs the newer steps", "no longer fans out"];
+    warnings.iter().for_each(|warning| assert_all_warn(&site, due, warning));
+    let said = repair(&site, "resume", &run);
+    warnings.iter().for_each(|warning| assert_has(&said, warning));
+}
+
+#[test]
+fn a_parameter_that_was_added_since_gets_its_default() {
+    let site = Site::new("{name: list}\n{name: send, after: [list], parameters: {MODE: all}}");
+    site.set_values("list", "WHO=ann");
+    let run = site.run_id("list", site.run_to("list", "done"));
+    site.patch("send", json!({"description": "edited"}));
+    assert!(!repair(&site, "repeat --only send", &run).contains("get the defaults"));
+    site.patch("send", json!({"parameters": {"WHO": "nobody"}}));
+    assert_has(repair(&site, "repeat --only send", &run), "may have written for WHO is gone, so later steps get the defaults");
+    assert_eq!(site.notes("send").pop().unwrap(), "nobody");
+}
+
+#[test]
+fn a_resume_names_the_steps_that_a_pause_keeps_from_running() {
+    let site = Site::new("{name: list}\n{name: a/send, after: [list]}");
+    let (_, run) = fail(&site, &["list"]);
+    site.pause("a");
+    assert_has(site.client().ok(&format!("run resume {run} 2>&1")), "are paused, so they don't run now: a/send");
+}
+
+#[test]
+fn the_report_of_a_backfill_says_that_its_advice_is_for_one_time() {
+    let site = Site::new("{name: list, notify: {to: [ops]}}\n{name: send, after: [list]}");
+    let days = past_days(&site, "list", 1);
+    site.set("send", "fail");
+    site.backfill("list", &days, "missing");
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "Each of these times needs its own repair");
+}
+
+#[test]
+fn after_a_restore_a_message_says_that_its_repeat_runs_good_steps_again() {
+    let mut site = Site::new("{name: list, notify: {to: [ops]}}\n{name: send, after: [list]}");
+    fail(&site, &["send"]);
+    site.messages("ops", 1);
+    site.restore();
+    site.patch("list", json!({"notify": {"remind_after_s": 1}}));
+    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "also runs the steps that have succeeded");
+}
+
+#[test]
+fn after_a_restore_why_advises_no_repeat_that_lacks_its_values() {
+    let mut site = Site::new(
+        "{name: list}
+         {name: sum, after: [list], fan_out: {shards: 2}}
+         {name: send, after: [sum], parameters: {WHO: null}}",
+    );
+    site.set_values("list", "WHO=ann");
+    site.set("sum.1", "fail");
+    let due = site.fire_to("list", "failed");
+    site.clear("sum.1", "fail");
+    site.restore();
+    let advice = site.why("list", due)["advice"].to_string();
+    let command = format!("run repeat {} --unknown", site.run_id("list", due));
+    assert!(advice.contains(&command) && !advice.contains("--from") && !advice.contains("--rest"), "{advice}");
+
+    site.client().ok(&format!("{command} --wait"));
+    assert_eq!(site.notes("send"), ["ann"]);
+}
