@@ -3,6 +3,8 @@
 use serde_json::json;
 
 use super::site::{Site, assert_has, past_days};
+use crate::inbox::Manner;
+use crate::server::eventually;
 
 /// Lets these commands fail for one run of the flow of `list`. Returns its due time, and the run of `list`.
 fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
@@ -104,12 +106,16 @@ fn the_report_of_a_backfill_says_that_its_advice_is_for_one_time() {
 
 #[test]
 fn after_a_restore_a_message_says_that_its_repeat_runs_good_steps_again() {
-    let mut site = Site::new("{name: list, notify: {to: [ops]}}\n{name: send, after: [list]}");
+    let mut site = Site::new("{name: list}\n{name: send, after: [list]}");
+    let away = site.target("away", "webhook");
+    away.set(Manner::Answers(503));
+    site.patch("list", json!({"notify": {"to": ["away"]}}));
     fail(&site, &["send"]);
-    site.messages("ops", 1);
-    site.restore();
-    site.patch("list", json!({"notify": {"remind_after_s": 1}}));
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "also runs the steps that have succeeded");
+    eventually("the message is refused", || away.letters().pop());
+    site.restore_now();
+    away.set(Manner::Answers(200));
+    let message = eventually("the message comes", || away.taken().pop()).json();
+    assert_has(&message["data"]["text"], "also runs the steps that have succeeded");
 }
 
 #[test]
