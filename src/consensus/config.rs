@@ -9,6 +9,8 @@ use chrono_flow_model::{ClusterId, NodeId};
 pub(crate) const ELECTION_TICKS: usize = 10;
 /// The ticks between two heartbeats of a leader. There are five heartbeats in the shortest election timeout.
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
+/// How long a confirmation may wait for the next heartbeat.
+pub(crate) const CONFIRM_WAIT_MS_MAX: u64 = 100;
 /// The shortest tick. Shorter ones would only waste CPU time.
 const TICK_MS_MIN: u64 = 2;
 

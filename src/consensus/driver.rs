@@ -296,6 +296,10 @@ impl<O, T: Transport> EffectHandler<O, T> {
                 self.reads.insert(token, reply);
                 Input::Read { token, as_leader }
             }
+            Mail::Confirm(reply) => {
+                self.reads.insert(token, reply);
+                Input::Confirm { token }
+            }
             Mail::Change(changes, reply) => {
                 self.requests.insert(token, reply);
                 Input::Change { token, changes }
@@ -363,7 +367,7 @@ impl<O, T: Transport> Effects<O> for EffectHandler<O, T> {
 fn refuse<O>(mail: Mail<O>) {
     match mail {
         Mail::Propose(_, reply) => drop(reply.send(Err(ProposeError::Stopped))),
-        Mail::Read { reply, .. } => drop(reply.send(Err(ReadError::Stopped))),
+        Mail::Read { reply, .. } | Mail::Confirm(reply) => drop(reply.send(Err(ReadError::Stopped))),
         Mail::Change(_, reply) | Mail::Transfer(_, reply) => drop(reply.send(Err(RequestError::Stopped))),
         Mail::Peer(_) | Mail::Own(_) | Mail::Stop => {}
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
 use super::config::Limits;
-use super::inbox::{Mail, Refused, Sender};
+use super::inbox::{Mail, ReadReply, Refused, Sender};
 use super::members::MemberChange;
 use super::node::{Applied, Input, ProposeError, ReadAt, ReadError, RequestError};
 use super::status::Status;
@@ -53,17 +53,22 @@ impl<O: Send + 'static> Handle<O> {
     /// Safe ReadIndex. Returns an index that includes everything that was committed before the call, when it is applied here. Any member
     /// can call it. Takes at most `read_timeout_ms`.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
-        self.read(false).await.map(|at| at.index)
+        self.read(|reply| Mail::Read { as_leader: false, reply }).await.map(|at| at.index)
     }
 
     /// Confirms that this node leads: a quorum has said so after the call (PROTOCOL C3). Returns the term, and an index like `read_index`.
     pub async fn confirm_leader(&self) -> Result<ReadAt, ReadError> {
-        self.read(true).await
+        self.read(|reply| Mail::Read { as_leader: true, reply }).await
     }
 
-    async fn read(&self, as_leader: bool) -> Result<ReadAt, ReadError> {
+    /// Like `confirm_leader`, but needs no messages of its own if a heartbeat is due within 100 ms.
+    pub async fn confirm_leader_with_heartbeat(&self) -> Result<ReadAt, ReadError> {
+        self.read(Mail::Confirm).await
+    }
+
+    async fn read(&self, mail: impl FnOnce(ReadReply) -> Mail<O>) -> Result<ReadAt, ReadError> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.post(Mail::Read { as_leader, reply }).map_err(|refused| match refused {
+        self.inbox.post(mail(reply)).map_err(|refused| match refused {
             Refused::Full => ReadError::Busy,
             Refused::Stopped => ReadError::Stopped,
         })?;

@@ -23,6 +23,7 @@ pub(super) enum Mail<O> {
         as_leader: bool,
         reply: ReadReply,
     },
+    Confirm(ReadReply),
     Change(Vec<MemberChange>, RequestReply),
     Transfer(Option<NodeId>, RequestReply),
     /// A message from a peer, or an event about one.
@@ -35,7 +36,7 @@ pub(super) enum Mail<O> {
 impl<O> Mail<O> {
     fn class(&self) -> Class {
         match self {
-            Mail::Propose(..) | Mail::Read { .. } | Mail::Change(..) | Mail::Transfer(..) => Class::Request,
+            Mail::Propose(..) | Mail::Read { .. } | Mail::Confirm(_) | Mail::Change(..) | Mail::Transfer(..) => Class::Request,
             Mail::Peer(_) => Class::Message,
             Mail::Own(_) | Mail::Stop => Class::Free,
         }

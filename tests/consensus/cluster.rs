@@ -1,6 +1,7 @@
 //! Tests of groups with several members: known traps of Raft and raft-rs.
 
-use chrono_flow_consensus::{Failure, MemberChange, MemberRole, ProposeError, ReadError, RequestError, Role};
+use chrono_flow_consensus::{Failure, MemberChange, MemberRole, ProposeError, ReadError, RequestError, Role, Token};
+use chrono_flow_model::NodeId;
 
 use crate::disk::Loss;
 use crate::sim::{Sim, config};
@@ -156,13 +157,37 @@ fn a_paused_leader_that_wakes_up_confirms_nothing() {
     let old = sim.until_leader();
     sim.until_even();
     // Requested before the end of the pause. The answer needs a confirmation by a quorum after that.
-    let token = sim.read(old, true);
+    let heard = sim.confirm(old);
+    sim.until("a heartbeat", |sim| sim.reads.contains_key(&heard));
+    let waiting = sim.confirm(old);
+    sim.run(1);
+    let tokens = [waiting, sim.read(old, true), sim.confirm(old)];
     sim.pause(old, 10_000);
     sim.run(5_000);
     sim.commit();
     assert_ne!(sim.leader(), Some(old));
-    sim.until("an answer", |sim| sim.reads.contains_key(&token));
-    assert!(sim.reads[&token].is_err(), "{:?}", sim.reads[&token]);
+    sim.until("answers", |sim| tokens.iter().all(|token| sim.reads.contains_key(token)));
+    assert!(tokens.iter().all(|token| sim.reads[token].is_err()), "{:?}", sim.reads);
+}
+
+#[test]
+fn a_confirmation_that_waits_for_a_heartbeat_costs_no_frames() {
+    let frames = |ask: fn(&mut Sim, NodeId) -> Option<Token>| {
+        let mut sim = Sim::new(8, 3);
+        sim.commit();
+        let leader = sim.until_leader();
+        sim.until_even();
+        let before = sim.frames_sent;
+        for _ in 0..30 {
+            let token = ask(&mut sim, leader);
+            sim.run(127);
+            assert!(token.is_none_or(|token| sim.reads[&token].is_ok()));
+        }
+        sim.frames_sent - before
+    };
+    let at_rest = frames(|_, _| None);
+    assert!(frames(|sim, leader| Some(sim.confirm(leader))).abs_diff(at_rest) <= 4);
+    assert!(frames(|sim, leader| Some(sim.read(leader, true))) > at_rest + 100);
 }
 
 #[test]

@@ -122,6 +122,7 @@ pub struct Sim {
     pub reads: BTreeMap<Token, Result<ReadAt, ReadError>>,
     pub requests: BTreeMap<Token, Result<(), RequestError>>,
     acknowledged: u64,
+    pub frames_sent: u64,
     pub snapshots_sent: u64,
     /// Frames with snapshots are lost without a report.
     pub loses_snapshots: bool,
@@ -147,6 +148,7 @@ impl Sim {
             reads: BTreeMap::new(),
             requests: BTreeMap::new(),
             acknowledged: 0,
+            frames_sent: 0,
             snapshots_sent: 0,
             loses_snapshots: false,
         };
@@ -260,9 +262,17 @@ impl Sim {
     }
 
     pub fn read(&mut self, id: NodeId, as_leader: bool) -> Token {
+        self.ask(id, |token| Input::Read { token, as_leader })
+    }
+
+    pub fn confirm(&mut self, id: NodeId) -> Token {
+        self.ask(id, |token| Input::Confirm { token })
+    }
+
+    fn ask(&mut self, id: NodeId, read: impl FnOnce(Token) -> Input) -> Token {
         let token = self.token();
         self.reads_asked.insert(token, self.acknowledged);
-        self.input(id, Input::Read { token, as_leader });
+        self.input(id, read(token));
         token
     }
 
@@ -430,6 +440,7 @@ impl Sim {
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, frame: Vec<u8>, is_snapshot: bool) {
+        self.frames_sent += 1;
         self.snapshots_sent += u64::from(is_snapshot);
         self.check_vote(from, &frame);
         let is_lost = self.blocked.contains(&(from, to)) || self.random.chance(self.weather.drop_percent);

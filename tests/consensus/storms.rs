@@ -22,8 +22,10 @@ fn storm(seed: u64) -> Sim {
                 sim.propose(target);
             }
             if sim.is_up(anyone) {
-                let as_leader = sim.random.chance(30);
-                sim.read(anyone, as_leader);
+                match sim.random.below(100) {
+                    0..15 => sim.confirm(anyone),
+                    percent => sim.read(anyone, percent < 30),
+                };
             }
         }
         let ms = 20 + sim.random.below(400);

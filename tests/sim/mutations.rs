@@ -90,7 +90,7 @@ caught! {
     b1_licence_at_election LicenceAtElection by RunStartsOnce | ProofIsTrue within 12 with CutsLeaderAtARefusal;
     b2_no_compare_and_set NoCompareAndSet by OneFate within (8 to 19) with LosesLargeFrames;
     b2_half_not_noted HalfNotNoted by OneFate | EndIsFinal within (26 to 37) with TogglesMuch;
-    b2_stages_proposals StagesProposals by RunStartsOnce within (3 to 14) with IsolatesController;
+    b2_stages_proposals StagesProposals by RunStartsOnce within (20 to 31) with IsolatesController;
     b2_watermark_too_far WatermarkTooFar by OneFate within 6;
     a3_forgets_requests ForgetsRequests by RequestAppliedOnce within 12 with CrashesController;
     a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
@@ -115,7 +115,7 @@ caught! {
     c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with StallsAConnection;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
-    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (167 to 400) with WorkerSleepsAtItsBeat;
+    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive | OneSessionForEachName within (29 to 400) with WorkerSleepsAtItsBeat;
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;

@@ -6,7 +6,7 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, StateRole};
 use uuid::Uuid;
 
-use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, Limits, NodeConfig};
+use crate::config::{CONFIRM_WAIT_MS_MAX, ELECTION_TICKS, HEARTBEAT_TICKS, Limits, NodeConfig};
 use crate::members::Membership;
 use crate::raft_log;
 use crate::status::Status;
@@ -190,7 +190,8 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         match input {
             Input::Frame(bytes) => self.receive(bytes, fx)?,
             Input::Propose { token, command } => commands.push((token, command)),
-            Input::Read { token, as_leader } => self.take_read(token, as_leader, fx),
+            Input::Read { token, as_leader } => self.take_read(token, as_leader, self.now_ms, fx),
+            Input::Confirm { token } => self.take_read(token, true, self.near_heartbeat_ms().unwrap_or(self.now_ms), fx),
             Input::Change { token, changes } => self.take_change(token, changes, fx),
             Input::Transfer { token, to } => self.take_transfer(token, to, fx),
             Input::Campaign => self.campaign(),
@@ -278,12 +279,19 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
+    /// The time of the leader's next heartbeat, if a confirmation may wait for it.
+    fn near_heartbeat_ms(&self) -> Option<u64> {
+        let ticks_between = HEARTBEAT_TICKS.saturating_sub(self.raw.raft.heartbeat_elapsed() + 1) as u64;
+        Some(self.next_tick_ms + ticks_between * self.config.tick_ms()).filter(|at_ms| *at_ms <= self.now_ms + CONFIRM_WAIT_MS_MAX)
+    }
+
     fn count_silent_ticks(&self) -> usize {
         let raft = &self.raw.raft;
-        let has_deadlines = self.reads.len() + self.proposals.len() > 0 || self.change.is_some() || self.transfer.is_some();
+        let reads = self.reads.len() - self.reads.postponed(self.now_ms);
+        let has_deadlines = reads + self.proposals.len() > 0 || self.change.is_some() || self.transfer.is_some();
         let until_effect = match raft.state {
             _ if has_deadlines || self.store().is_trimming() => 0,
-            StateRole::Leader if self.membership.records().len() == 1 => ALONE_TICKS,
+            StateRole::Leader if self.membership.records().len() == 1 && self.reads.len() == 0 => ALONE_TICKS,
             StateRole::Leader => {
                 HEARTBEAT_TICKS.saturating_sub(raft.heartbeat_elapsed()).min(ELECTION_TICKS.saturating_sub(raft.election_elapsed))
             }

@@ -71,6 +71,10 @@ pub enum Input {
         token: Token,
         to: Option<NodeId>,
     },
+    /// A read as the leader that waits for the next heartbeat, if that is near.
+    Confirm {
+        token: Token,
+    },
     /// Starts an election.
     Campaign,
     /// The last frame to this peer could not be sent.

@@ -35,6 +35,8 @@ pub enum ReadError {
 pub struct ReadRequest {
     pub token: Token,
     pub as_leader: bool,
+    /// Until this time, it only joins the confirmation of other reads.
+    pub issue_ms: u64,
     pub deadline_ms: u64,
 }
 
@@ -69,6 +71,11 @@ impl Reads {
         self.count
     }
 
+    /// The number of reads that need no request to raft yet.
+    pub fn postponed(&self, now_ms: u64) -> usize {
+        self.waiting.iter().filter(|request| request.issue_ms > now_ms).count()
+    }
+
     pub fn push(&mut self, request: ReadRequest) {
         self.count += 1;
         self.waiting.push(request);
@@ -78,7 +85,7 @@ impl Reads {
     /// to raft. `None` if there is nothing to request.
     pub fn issue(&mut self, now_ms: u64, again_before_ms: u64, leader_term: Option<u64>) -> Option<Vec<u8>> {
         let is_late = |batch: &ReadBatch| batch.issued_ms < again_before_ms;
-        if self.waiting.is_empty() && !self.issued.iter().any(is_late) {
+        if self.postponed(now_ms) == self.waiting.len() && !self.issued.iter().any(is_late) {
             return None;
         }
         self.contexts += 1;
@@ -158,7 +165,7 @@ mod tests {
     #[test]
     fn a_late_confirmation_of_a_read_is_accepted_after_retries() {
         let mut reads = Reads::new(1, 7);
-        reads.push(ReadRequest { token: 5, as_leader: true, deadline_ms: 5_000 });
+        reads.push(ReadRequest { token: 5, as_leader: true, issue_ms: 0, deadline_ms: 5_000 });
         let contexts: Vec<Vec<u8>> = (0..4).filter_map(|n| reads.issue(n * 100, n * 100, Some(2))).collect();
         assert_eq!(contexts.len(), 4, "asked again and again while the answer is on its way");
         reads.confirm(&contexts[0], 9);
@@ -169,7 +176,7 @@ mod tests {
     #[test]
     fn reads_from_another_term_are_requested_again() {
         let mut reads = Reads::new(1, 7);
-        reads.push(ReadRequest { token: 5, as_leader: true, deadline_ms: 5_000 });
+        reads.push(ReadRequest { token: 5, as_leader: true, issue_ms: 0, deadline_ms: 5_000 });
         let old = reads.issue(0, 0, Some(2)).unwrap();
         reads.enter_term(Some(3));
         reads.confirm(&old, 9);

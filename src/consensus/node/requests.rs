@@ -63,14 +63,14 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Some(self.raw.raft.raft_log.last_index() + 1 - count)
     }
 
-    pub(super) fn take_read(&mut self, token: Token, as_leader: bool, fx: &mut dyn Effects<S::Outcome>) {
+    pub(super) fn take_read(&mut self, token: Token, as_leader: bool, issue_ms: u64, fx: &mut dyn Effects<S::Outcome>) {
         if as_leader && !self.is_leader() {
             return fx.read(token, Err(ReadError::NotLeader { leader: self.leader() }));
         }
         if self.reads.len() >= self.limits().pending_reads_max {
             return fx.read(token, Err(ReadError::Busy));
         }
-        self.reads.push(ReadRequest { token, as_leader, deadline_ms: self.now_ms + self.limits().read_timeout_ms });
+        self.reads.push(ReadRequest { token, as_leader, issue_ms, deadline_ms: self.now_ms + self.limits().read_timeout_ms });
     }
 
     /// Asks raft to confirm all waiting reads, if it can do that now.
@@ -83,7 +83,12 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             None => self.leader().is_some(),
         };
         if let Some(context) = can_answer.then(|| self.reads.issue(self.now_ms, again_before_ms, leader_term)).flatten() {
+            let earlier = std::mem::take(&mut self.raw.raft.msgs);
             self.raw.read_index(context);
+            // A leader asks with a heartbeat to each member, which replaces that of a tick.
+            let is_heartbeat = |message: &Message| message.msg_type == MessageType::MsgHeartbeat;
+            let has_heartbeats = self.raw.raft.msgs.iter().any(is_heartbeat);
+            self.raw.raft.msgs.splice(..0, earlier.into_iter().filter(|message| !(has_heartbeats && is_heartbeat(message))));
         }
     }
 
