@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::checks::{Aftermath, Outcome};
 use crate::clocks::DAY;
 use crate::controller::{Controller, FEW_UNRECORDED};
+use crate::disk::Loss;
 use crate::faults::Trouble;
 use crate::flows;
 use crate::mending::Mend;
@@ -319,6 +320,31 @@ fn two_of_five_controllers_with_wrong_clocks_let_a_third_one_lead() {
             sim.probe().await;
         });
     }
+}
+
+/// The witness checks the gaps. Two controllers are down, so no majority outvotes the leader at once.
+#[test]
+fn a_clock_that_jumps_back_hides_no_fires_of_a_lost_ledger() {
+    without_faults(async |sim| {
+        sim.run_until(5_000).await;
+        sim.probe().await;
+        sim.found_anew();
+        while !sim.witness.ledger.has_begun() {
+            sim.run_until(sim.now_ms + 10).await;
+        }
+        sim.run_until(sim.now_ms + 2_000).await;
+        assert!(sim.witness.ledger.health().is_heir());
+        let leader = sim.leader().unwrap();
+        for id in (1..=5).filter(|id| *id != leader).take(2) {
+            sim.crash(id, Loss::Everything, sim.now_ms + 3_000);
+        }
+        sim.run_until(sim.now_ms + 100).await;
+        let controller = sim.controllers.get_mut(&leader).unwrap();
+        controller.clock.jump(-3_600_000);
+        controller.is_clock_excused = true;
+        sim.run_until(sim.now_ms + 15_000).await;
+        assert!(!sim.witness.ledger.health().is_heir());
+    });
 }
 
 /// Runs a test on five controllers, without random faults and without users.

@@ -32,7 +32,7 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
         let live = inner.look(reader.ledger.clone(), of_ledger).await;
         let cut_at = inner.store.deleted_up_to().await?.unwrap_or(UnixMs::MIN);
 
-        let mut found = Vec::new();
+        let (now, mut found) = (inner.good_now()?, Vec::new());
         for job in jobs.iter().filter(|job| may_have_gaps(job, to)) {
             let (mut runs, after) = reader.last_runs(job.id, cut_at, to).await?;
             runs.extend(live.iter().filter(|run| run.job_id == job.id).cloned());
@@ -40,9 +40,9 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
             runs.retain(|run| run.key.is_none());
             let mut gaps = reader.gaps_before_edits(job, (after, to), &runs).await?;
             gaps.extend(gaps::find(&reader.ledger, job, (after, to), &runs));
-            let mut wholes = gaps::manual_fan_outs(after, &runs, &gaps, inner.clock.wall());
+            let mut wholes = gaps::manual_fan_outs(after, &runs, &gaps, now);
             for stray in Vec::from_iter(gaps::stray_repairs(&runs).filter(|_| !job.spec.after.is_empty())) {
-                wholes.extend(reader.flow_of_stray(stray).await?.and_then(|flow| gaps::lost_repair(&flow, stray, inner.clock.wall())));
+                wholes.extend(reader.flow_of_stray(stray).await?.and_then(|flow| gaps::lost_repair(&flow, stray, now)));
             }
             let is_lost = |run: &&Run| run.trigger == Trigger::Manual && run.reason == Some(Reason::Unknown) && run.flow.is_some();
             by_hand.extend(runs.iter().filter(is_lost).chain(&wholes).map(|run| (run.job_id, run.scheduled_at)));
@@ -50,7 +50,7 @@ pub async fn fill(inner: &EngineState, to: UnixMs) -> anyhow::Result<Vec<(JobId,
             found.extend(reader.with_newest_done(job.id, gaps).await?);
         }
         for gaps in found.chunks(GAPS_PER_ENTRY_MAX) {
-            let command = OccurrenceCommand::Gaps { at: inner.clock.wall(), gaps: gaps.to_vec() };
+            let command = OccurrenceCommand::Gaps { at: inner.good_now()?, gaps: gaps.to_vec() };
             inner.proposer.propose(vec![Command::Occurrence(command)]).await?;
         }
         tokio::task::yield_now().await;

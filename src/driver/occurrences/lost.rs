@@ -27,7 +27,7 @@ const WORK_PER_ENTRY_MAX: usize = 500;
 pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let ledger = inner.shared.current();
     let Some(begun_after) = ledger.health().heir_after() else { return Ok(()) };
-    let now = inner.clock.wall();
+    let Ok(now) = inner.good_now() else { return Ok(()) };
     // A first watermark that is further ahead comes from a wrong clock (PROTOCOL H4).
     let is_early = (now - WORKERS_COME_MS..=inner.settings.staged_up_to(now)).contains(&begun_after);
     if is_early || ledger.health().is_recalling() || ledger.unknown_until().is_some() || ledger.timers().unsettled_up_to().is_some() {
@@ -45,16 +45,16 @@ pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     for (job, health) in ledger.health().iter() {
         times.extend(health.newest_failure().into_iter().chain(health.newest()).map(|it| (ledger.root_of(job), it.times.last)));
     }
-    let hand_in = |work: &[LostWork], is_last| {
-        let lost = OccurrenceCommand::Lost { at: inner.clock.wall(), work: work.to_vec(), is_last };
-        inner.proposer.propose(vec![Command::Occurrence(lost)])
+    let hand_in = |work: Vec<LostWork>, is_last| async move {
+        let lost = OccurrenceCommand::Lost { at: inner.good_now()?, work, is_last };
+        anyhow::Ok(inner.proposer.propose(vec![Command::Occurrence(lost)]).await?)
     };
     for times in Vec::from_iter(times).chunks(TIMES_AT_ONCE) {
         for work in Reader::strict(inner).lost_work(times).await?.chunks(WORK_PER_ENTRY_MAX) {
-            hand_in(work, false).await?;
+            hand_in(work.to_vec(), false).await?;
         }
     }
-    hand_in(&[], true).await?;
+    hand_in(Vec::new(), true).await?;
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::state::shared::EngineHandle;
+use crate::state::shared::{EngineHandle, EngineState};
 use crate::volatile::clocks::reading;
 use chrono_flow_engine::api::{ClockApi, ClockWait, EngineError, Requester};
 use chrono_flow_ledger::{Command, Forgive, Reply};
@@ -14,18 +14,25 @@ use chrono_flow_model::UnixMs;
 const CLOCK_WAIT: Duration = Duration::from_secs(2);
 const CLOCK_LOOK: Duration = Duration::from_millis(10);
 
-#[deny(clippy::missing_trait_methods)]
-#[async_trait]
-impl ClockApi for EngineHandle {
-    fn now(&self) -> Result<UnixMs, EngineError> {
-        let reading = reading(&self.inner.clock);
-        match self.inner.volatile.clocks.trouble() {
-            None if self.inner.volatile.clocks.has_jumped(reading) => {
+impl EngineState {
+    /// The time by a good clock (PROTOCOL H2). What is decided only once must use it.
+    pub(crate) fn good_now(&self) -> Result<UnixMs, EngineError> {
+        let reading = reading(&self.clock);
+        match self.volatile.clocks.trouble() {
+            None if self.volatile.clocks.has_jumped(reading) => {
                 Err(EngineError::Unavailable("the clock of this machine was changed just now".into()))
             }
             None => Ok(reading.wall),
             Some(trouble) => Err(EngineError::Unavailable(trouble)),
         }
+    }
+}
+
+#[deny(clippy::missing_trait_methods)]
+#[async_trait]
+impl ClockApi for EngineHandle {
+    fn now(&self) -> Result<UnixMs, EngineError> {
+        self.inner.good_now()
     }
 
     async fn checked_now(&self) -> Result<UnixMs, EngineError> {

@@ -48,7 +48,7 @@ fn jobs_of_hooks(ledger: &Ledger) -> BTreeSet<JobId> {
 
 /// A sender may still repeat its request for a timer or a delivery that has run (PROTOCOL M3).
 async fn remember_ended(inner: &EngineState, trigger: Trigger, job: Option<JobId>, kept_ms: i64) -> anyhow::Result<()> {
-    let filter = RunFilter { job, since: Some(inner.clock.wall() - kept_ms - inner.settings.skew_ms_max), ..RunFilter::default() };
+    let filter = RunFilter { job, since: Some(inner.good_now()? - kept_ms - inner.settings.skew_ms_max), ..RunFilter::default() };
     let mut after = None;
     loop {
         let mut runs = inner.volatile.database.note(inner.store.runs(&filter, after, ROWS_MAX).await)?;
