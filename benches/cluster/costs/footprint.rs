@@ -72,18 +72,18 @@ pub fn run(effort: Effort) -> Result<()> {
     let Some(other) = other_program() else { return Ok(()) };
     println!("\n## At rest: three controllers and two workers");
     print_ratio_head();
-    compare(&other, effort)?;
+    compare(&other)?;
     let count = effort.pick(1_000_000, 100_000);
     let pairs = bytes_per_job(exe(), count)?.into_iter().zip(bytes_per_job(&other, count)?);
     print_ratio(&format!("bytes of a controller for each of {count} jobs"), pairs, AIM_OF_COSTS);
     Ok(())
 }
 
-fn compare(other: &str, effort: Effort) -> Result<()> {
+fn compare(other: &str) -> Result<()> {
     let mut cpu_ms: Vec<(f64, f64)> = Vec::new();
     let mut sizes = SIZES.map(|_| Vec::new());
     // New processes for every three rounds, because no two starts of a program are equally fast.
-    for _ in 0..effort.pick(3, 1) {
+    for _ in 0..3 {
         let (this, other) = (Idle::start(exe())?, Idle::start(other)?);
         sleep(SETTLE);
         for _ in 0..3 {
