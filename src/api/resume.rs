@@ -15,6 +15,8 @@ pub enum Obstacle {
     ValueRefused { step: String, parameter: String },
     /// A roll-back may have undone the parts of this step that a resume would keep.
     RolledBack { step: String },
+    /// The good parts of this step have had other values than an earlier step now gives.
+    ValuesChanged { step: String },
     /// After a final step, a resume must name a step. This fan-out would run its good parts again.
     HalfDone { step: String },
 }
@@ -74,6 +76,11 @@ impl Obstacle {
             ),
             Obstacle::RolledBack { step } => format!(
                 "A step with `on: failure` may have undone the parts that have succeeded. To run all parts again: \
+                 `chrono-flow run resume {run} {}`.",
+                flag("--from", step)
+            ),
+            Obstacle::ValuesChanged { step } => format!(
+                "An earlier step has written other values since some parts of `{step}` succeeded. To run all its parts again: \
                  `chrono-flow run resume {run} {}`.",
                 flag("--from", step)
             ),

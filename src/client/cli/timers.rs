@@ -56,7 +56,7 @@ pub enum TimerCommand {
         /// Only those that were due before this time, in the same formats.
         #[arg(long, value_name = "TIME")]
         until: Option<String>,
-        /// Also those whose result is unknown, or from a backup. They may then run twice.
+        /// Also those whose result is unknown or from a backup, and those with lost runs. They may then run twice.
         #[arg(long)]
         unknown: bool,
     },

@@ -68,12 +68,14 @@ pub struct Facts {
     pub timers: Timers,
 }
 
-/// The repeats that would be refused, because the values of earlier steps are gone.
+/// The repeats that would be refused, because the values of earlier steps are gone or have changed.
 #[derive(Default)]
 pub struct LacksValues {
     /// That from the step that has failed.
     pub from: bool,
     pub rest: bool,
+    /// The fan-out whose good parts have had other values.
+    pub changed_for: Option<String>,
 }
 
 /// The facts about the timers and deliveries of a job.

@@ -1,7 +1,7 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
 use chrono_flow_api::cautions::Caution;
-use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
+use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::text::shell::operand;
@@ -49,8 +49,10 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     }
     explanation.advice.extend(broken.iter().flat_map(|flow| Caution::all(flow, &facts.today, None)).map(|it| it.advice(run.id)));
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
-        let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id);
-        explanation.advice.push(if let Some((_, obstacle)) = obstacle {
+        let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id).map(|(_, obstacle)| obstacle);
+        let changed = facts.lacks_values.changed_for.clone().map(|step| Obstacle::ValuesChanged { step });
+        let obstacle = obstacle.filter(|it| !matches!(it, Obstacle::HalfDone { .. })).or(changed.as_ref()).or(obstacle);
+        explanation.advice.push(if let Some(obstacle) = obstacle {
             obstacle.advice(run.id)
         } else if flow.has_run_final_step() {
             format!(

@@ -39,7 +39,8 @@ pub struct Repaired {
     pub paused: Vec<String>,
     /// The parameters of later steps that keep their old values, unless a repeated step writes them anew.
     pub reused: Vec<String>,
-    /// The parameters of later steps for which a mark has no value. They get their defaults, unless a step in between writes them.
+    /// The parameters of later steps for which a mark or the history has no value. They get their defaults, unless a step in between
+    /// writes them.
     pub defaulted: Vec<String>,
     /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
     pub undone_by: Vec<String>,
@@ -55,7 +56,8 @@ pub struct RepeatTimers {
     /// Only those that were due before this time.
     #[serde(default)]
     pub until: Option<UnixMs>,
-    /// Also those whose result is unknown, or from a backup. They may then run twice. Otherwise they are in `refused`.
+    /// Also those whose result is unknown or from a backup, and those with lost runs. They may then run twice. Otherwise they are in
+    /// `refused`.
     #[serde(default)]
     pub unknown: bool,
     /// The value of `next` in the previous response.

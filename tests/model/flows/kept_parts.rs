@@ -19,7 +19,7 @@ const DEFAULT: u8 = 0;
 struct World {
     /// None if the writer has written nothing.
     written: Option<u8>,
-    /// What the fan-out has handed to its parts.
+    /// The values that the fan-out gives to its parts.
     handed: Option<u8>,
     /// The value with which each part has succeeded.
     done_with: [Option<u8>; 2],

@@ -123,6 +123,7 @@ fn a_resume_gives_no_part_another_value_than_the_step_after_it() {
     site.ask("repeat", "list", due, json!({"only": "list"}), 202);
     site.ends("list", due, "failed");
     assert_eq!(site.ask("resume", "list", due, json!({}), 409)["code"], "values_changed");
+    assert_has(&site.why("list", due)["advice"], "written other values since some parts of `sum` succeeded");
     site.ask("resume", "list", due, json!({"from": "sum"}), 202);
     site.ends("list", due, "done");
     assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).join(" ")), ["old new", "new", "new"]);

@@ -124,12 +124,17 @@ fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
 async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
     let requester = context.caller.requester(None);
     // If the refusal names no step, a whole repeat lacks the values too.
-    let is_refused = async |asked| {
-        let plan = context.engine.preview_repair(root.run_id, asked, &requester).await;
-        matches!(plan, Err(EngineError::Flow(error)) if error.code == "values_gone" && !error.jobs.is_empty())
+    let refusal = async |asked| match context.engine.preview_repair(root.run_id, asked, &requester).await {
+        Err(EngineError::Flow(mut error)) => Some((error.code, error.jobs.pop()?)),
+        _ => None,
     };
     let Some(step) = root.step.as_ref().and_then(|step| step.job_id) else { return LacksValues::default() };
-    LacksValues { from: is_refused(RepairRequest::RepeatFrom(vec![step])).await, rest: is_refused(RepairRequest::RepeatRest).await }
+    let (from, rest) = (refusal(RepairRequest::RepeatFrom(vec![step])).await, refusal(RepairRequest::RepeatRest).await);
+    LacksValues {
+        from: matches!(from, Some(("values_gone", _))),
+        rest: matches!(rest, Some(("values_gone" | "values_changed", _))),
+        changed_for: rest.filter(|(code, _)| *code == "values_changed").map(|(_, step)| step),
+    }
 }
 
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {

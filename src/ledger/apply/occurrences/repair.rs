@@ -19,10 +19,10 @@ impl Ledger {
         self.has_made(request) && matches!(self.requests.get(&request.id), Some((_, RequestResult::Resumed)))
     }
 
-    /// The parent or the open run that keeps a repair from beginning now. It lets a plan say so.
+    /// The parent, open run or changed value that keeps a repair from beginning now. It lets a plan say so.
     #[doc(hidden)]
     pub fn obstacle_to(&self, repair: &Repair) -> Option<Unfit> {
-        check(self, repair).err().filter(|unfit| matches!(unfit, Unfit::ParentNotDone | Unfit::Overlaps))
+        check(self, repair).err().filter(|unfit| matches!(unfit, Unfit::ParentNotDone | Unfit::Overlaps | Unfit::ValuesChanged(_)))
     }
 
     /// Whether a recent repair has done all the work of a job's root for this time.

@@ -43,6 +43,10 @@ pub fn warn_of_cautions(api: &Api, id: &str, from: Option<JobId>) {
     }
 }
 
+pub fn if_undone(id: &str) -> String {
+    format!("Only if so, repeat all when this repair has ended: chrono-flow run repeat {id}")
+}
+
 /// For a resume that was refused because of a final step.
 pub fn note_done_parts(api: &Api, id: &str) {
     if let Some(obstacle @ Obstacle::HalfDone { .. }) = obstacle(api, id) {

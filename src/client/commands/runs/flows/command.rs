@@ -66,7 +66,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let answer = answer?;
     let now: Flow = answer.read()?;
     note_kept_clean_ups(&before, &now);
-    warn_of_final_steps(&before, &now);
+    warn_of_final_steps(&before, &now, &id);
     if is_from {
         note_repeated_parts(&before, &now);
     } else {
@@ -133,13 +133,13 @@ fn note_repeated_parts(before: &Flow, now: &Flow) {
 }
 
 /// `--from` lets a resume pass the final steps that have run, whichever step it names. A roll-back stops no resume.
-fn warn_of_final_steps(before: &Flow, now: &Flow) {
+fn warn_of_final_steps(before: &Flow, now: &Flow, id: &str) {
     let may_undo = |step: &Step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name());
     let finals = some_of(before.steps.iter().filter(|step| may_undo(step) && step.has_started()).map(|step| step.name().to_owned()));
     let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !may_undo(old) && !good_runs(old).is_disjoint(&good_runs(new)));
     let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
     if !finals.is_empty() && !kept.is_empty() {
-        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. Only if so, repeat all"));
+        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. {}", advice::if_undone(id)));
     }
 }
 

@@ -127,7 +127,7 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
         }
     }
     if !undone_by.is_empty() {
-        note(format_args!("warning: {} may have undone steps that don't run again. Only if so, repeat all", undone_by.join(", ")));
+        note(format_args!("warning: {} may have undone steps that don't run again. {}", undone_by.join(", "), advice::if_undone(id)));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
