@@ -95,3 +95,36 @@ fn a_fan_out_is_done_when_its_lost_parts_succeed_late() {
     site.wait_starts("report", 1);
     assert_eq!(parts.map(|part| site.started(part)), [[due]; 2]);
 }
+
+#[test]
+fn every_repair_builds_on_a_late_success() {
+    let names = ["a", "b", "c", "timer"];
+    let site = Site::new(&names.map(|name| format!("{{name: {name}/pay}}\n{{name: {name}/mail, after: [{name}/pay]}}")).join("\n"));
+    let worker = site.start_worker();
+    let roots = names.map(|name| format!("{name}/pay"));
+    for root in &roots {
+        site.patch(root, json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1}));
+        site.set(root, "hold");
+    }
+    site.client().ok("timer set timer/pay order --at now");
+    roots[..3].iter().for_each(|root| _ = site.run(root));
+    roots.iter().for_each(|root| site.wait_starts(root, 1));
+    let wait_for = |result: &str| {
+        for root in &roots {
+            eventually(result, || site.history(root).pop().filter(|it| it["result"] == result));
+        }
+    };
+    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    roots.iter().for_each(|root| site.clear(root, "hold"));
+    wait_for("failed");
+    kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
+    wait_for("incomplete");
+
+    for line in ["run repeat a/pay --rest", "run repeat b/pay --from b/mail", "run repeat c/pay --only c/mail", "timer repeat timer/pay"] {
+        site.client().ok(line);
+    }
+    wait_for("done");
+    for name in names {
+        assert_eq!(["pay", "mail"].map(|step| site.started(&format!("{name}/{step}")).len()), [1, 1], "{name}");
+    }
+}

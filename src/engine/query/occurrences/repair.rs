@@ -148,6 +148,7 @@ impl Planner<'_> {
         if let RepairAction::RepeatOnly(_) = action {
             action = RepairAction::RepeatOnly(with_steps_between(&flow, &action));
         }
+        let flow = action.base(flow);
         if kept.is_none() && counting.is_some() {
             flow.members.iter().try_for_each(|step| self.check_old_edges(&flow, step))?;
         }

@@ -92,7 +92,7 @@ fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
             if is_old && matches!(repair.action, RepairAction::Resume { .. }) {
                 return Err(Unfit::NotKept);
             }
-            Group::clone(kept)
+            if ledger.level() >= OCCURRENCES { repair.action.base(Group::clone(kept)) } else { Group::clone(kept) }
         }
         (None, Some(past)) if ledger.has_job(past.steps.job()) => past.steps.clone(),
         // The root was deleted after the request was checked. Its zone gave the day.

@@ -1,9 +1,11 @@
 //! Chooses the steps that a repair runs (PROTOCOL I9, K4).
 
+use std::sync::Arc;
+
 use crate::command::RepairAction;
 use crate::groups::{Group, Member};
-use chrono_flow_model::Reason;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Reason, RunState};
 
 /// The part of a step in a repair.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -36,6 +38,18 @@ impl RepairAction {
             steps.push(if is_anew { Selection::Anew } else { self.select_step(flow, member, parents.unwrap_or(Selection::Kept)) });
         }
         steps
+    }
+
+    /// The flow that it builds on. A step that it keeps counts with a success that came after its loss (PROTOCOL F3).
+    #[doc(hidden)]
+    pub fn base(&self, mut flow: Group) -> Group {
+        let selections = self.select(&flow);
+        for (step, _) in flow.members.iter_mut().zip(selections).filter(|(_, it)| !it.is_selected()) {
+            if !step.has_succeeded() && step.counted().is_some_and(|end| end.state == RunState::Succeeded) {
+                Arc::make_mut(step).reopen(false);
+            }
+        }
+        flow
     }
 
     /// `parents` is the highest selection among them.
