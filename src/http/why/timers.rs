@@ -36,7 +36,9 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
     if *undone > 0 {
         let noun = if *undone == 1 { "timer or delivery is" } else { "timers or deliveries are" };
         explanation.answer += &format!(" In all, {undone} {noun} not done.");
-        explanation.advice.push(format!("To repeat those that have failed or were missed: `chrono-flow timer repeat {job}`."));
+        let root = if facts.today.steps.is_empty() { Some(job) } else { facts.today.steps[0].job_id };
+        let root = root.map_or("ROOT".to_owned(), |id| id.to_string());
+        explanation.advice.push(format!("To repeat those that have failed or were missed: `chrono-flow timer repeat {root}`."));
         if facts.flow.as_ref().is_some_and(|flow| flow.has_run_final_step() || flow.rolled_back_fan_out().is_some()) {
             explanation.advice.push("After a final step or a roll-back, that also runs the work that has succeeded.".to_owned());
         }

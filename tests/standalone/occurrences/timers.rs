@@ -278,6 +278,16 @@ fn a_timer_with_a_lost_run_or_part_is_repeated_only_on_request() {
 }
 
 #[test]
+fn why_for_a_step_advises_a_repeat_of_the_timers_of_its_root() {
+    let site = Site::new(FLOW);
+    site.set("mail", "fail");
+    let due = now_ms();
+    set(&site, "bill", due, &["ann"]);
+    ends(&site, "bill", "ann", "failed");
+    assert_has(&site.why("mail", due)["advice"], &format!("timer repeat {}`", site.job("bill")["id"]));
+}
+
+#[test]
 fn a_timer_without_a_worker_is_reported_by_the_default_rule() {
     let site = Site::new(MAIL);
     site.patch("mail", json!({"worker_selector": {"site": "mars"}, "start_deadline_s": 1}));

@@ -22,6 +22,7 @@ const OPEN_MAX: usize = 200;
 /// A request passes over this many reads whose timers are all done by now.
 const READS_MAX: usize = 25;
 const REPAIRS_PER_ENTRY_MAX: usize = 20;
+const IS_STEP: &str = "the timer belongs to the root of its flow, which `flow show RUN` lists first. Repeat the timers of that";
 const MAY_HAVE_RUN: &str = "it may have run. Check its work. Then repeat this run, or all with `timer repeat JOB --unknown`";
 
 /// The part of the history that is left. Its end stays, so that new failures can't keep a client busy.
@@ -88,7 +89,9 @@ pub(super) async fn repeat(
         let mut planned = Vec::new();
         for family in families {
             let Some(own) = family.of(job) else { continue };
-            if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
+            if family.occurrences.first() != Some(own) {
+                planned.push((own, Err(FlowError::new("is_step", IS_STEP, "").into())));
+            } else if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now, requester).await));
@@ -188,9 +191,6 @@ async fn plan(
     requester: &Requester,
 ) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
-    if family.occurrences.first() != Some(root) {
-        return Err(FlowError::new("is_step", "the timer belongs to an earlier job of its flow. Repeat the timers of that", "").into());
-    }
     // Each repair is a request of its own.
     let key = requester.key.as_ref().map(|key| format!("{key} {}", root.run_id));
     let plan = plan_rest(&Planner { ledger, family, root, now }, reader.inner.request(&Requester { key, ..Requester::default() }));
