@@ -86,9 +86,9 @@ fn without_cause(flow: &Flow, is_anew: impl Fn(usize) -> bool) -> Option<Caution
     None
 }
 
-/// Steps after its root that have joined since the flow began.
+/// Steps after its root that have joined since the flow began. A lost flow does not know all its steps.
 fn new_steps<'a>(flow: &'a Flow, today: &JobFlow) -> Option<Caution<'a>> {
-    let root = flow.steps.first().filter(|_| flow.steps.len() > 1)?;
+    let root = flow.steps.first().filter(|_| flow.steps.len() > 1 && flow.state != RunState::Lost)?;
     let known = BTreeSet::from_iter(flow.steps.iter().map(|step| step.job_id));
     let mut is_later: Vec<bool> = Vec::new();
     for step in &today.steps {

@@ -3,7 +3,9 @@
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobId, JobSpec, RunState, Stage, Step, WorkerId};
+use chrono_flow_model::{Flow, JobId, JobSpec, Occurrence, RunState, Stage, Step, WorkerId};
+
+use crate::documents::fields::some_of;
 
 /// The jobs of at most this many steps are read.
 const STEPS_READ_MAX: usize = 10;
@@ -30,6 +32,12 @@ pub fn parts_done(step: &Step) -> Option<usize> {
 /// Whether parts were lost, and so may be done. Every repair runs those again.
 pub fn has_lost_parts(step: &Step) -> bool {
     step.state != Some(RunState::Succeeded) && step.parts.iter().any(|part| part.state == Some(RunState::Lost))
+}
+
+/// The warning for a repair that runs lost steps again.
+pub fn lost_steps_warning(root: &Occurrence) -> Option<String> {
+    let names = some_of(root.lost_steps().into_iter().map(|name| format!("`{name}`")));
+    (!names.is_empty()).then(|| format!("The work of {names} was lost, and may be done. Check it before it runs again."))
 }
 
 /// The first fan-out that is half done. None if a roll-back may have undone parts.

@@ -21,6 +21,8 @@ pub struct Chosen {
     pub instants: Vec<Due>,
     /// A run of the schedule or a backfill at another time of the span. So the schedule or the calendar was different at that time.
     pub stranger: Option<UnixMs>,
+    /// The chosen instants with a run that was lost.
+    pub lost: Vec<UnixMs>,
 }
 
 /// The facts about a span of time.
@@ -53,7 +55,7 @@ impl Past {
 pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<UnixMs>, due: &[Due]) -> Result<Chosen, EngineError> {
     let Some((first, last)) = due.first().zip(due.last()).filter(|_| only != Only::All) else {
         check_drained_workers(Reader::lenient(inner), job.id, due).await?;
-        return Ok(Chosen { instants: due.to_vec(), stranger: None });
+        return Ok(Chosen { instants: due.to_vec(), ..Chosen::default() });
     };
     // A fire may have run at its own instant, before its calendar was edited.
     let origins = || due.iter().filter_map(|due| due.moved_from);
@@ -80,7 +82,11 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<Unix
             Some(it) if it.result == OccurrenceResult::Unknown && only == Only::Failed => {
                 return Err(history_unknown(at, "it lacks some steps of that flow"));
             }
-            Some(it) => only == Only::Failed && it.result.is_undone(),
+            Some(it) if only == Only::Failed && it.result.is_undone() => {
+                chosen.lost.extend((!it.lost_steps().is_empty()).then_some(at));
+                true
+            }
+            Some(_) => false,
             None => {
                 let deleted =
                     cut_at.filter(|cut_at| at <= *cut_at).map(|cut_at| format!("runs up to {cut_at} were deleted as old history"));

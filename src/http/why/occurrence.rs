@@ -1,7 +1,7 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
 use chrono_flow_api::cautions::Caution;
-use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, parts_done};
+use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, lost_steps_warning, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::text::shell::operand;
@@ -42,6 +42,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     let mut flows = counting.zip(facts.backfilled()).into_iter().chain(facts.flow.as_ref().zip(Some(run)));
     let broken = counting.or(facts.flow.as_ref()).filter(|_| can_repair);
     let steps = Vec::from_iter(broken.iter().flat_map(|flow| &flow.steps).filter_map(|step| Some((step.job_name.as_deref()?, step))));
+    explanation.advice.extend(facts.occurrences.first().filter(|_| can_repair).and_then(lost_steps_warning));
     for (name, _) in steps.iter().filter(|(_, step)| has_lost_parts(step)) {
         explanation
             .advice

@@ -138,6 +138,13 @@ impl Occurrence {
         self.may_be_repaired || self.result == OccurrenceResult::Unknown
     }
 
+    /// The names of its own job and of its later steps, if their runs were lost. Their commands may have done the work.
+    pub fn lost_steps(&self) -> Vec<&str> {
+        let own = (self.steps.is_empty() && self.step.is_none() && self.cause == Some(Cause::Lost)).then_some(&self.job_name);
+        let steps = self.steps.iter().filter(|step| step.cause == Some(Cause::Lost)).map(|step| &step.job_name);
+        own.into_iter().chain(steps).map(String::as_str).collect()
+    }
+
     /// Removes all that names the step with the cause.
     pub fn hide_step(&mut self) {
         if let Some(step) = &mut self.step {

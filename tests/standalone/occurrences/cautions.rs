@@ -137,3 +137,42 @@ fn after_a_restore_why_advises_no_repeat_that_lacks_its_values() {
     site.client().ok(&format!("{command} --wait"));
     assert_eq!(site.notes("send"), ["ann"]);
 }
+
+#[test]
+fn each_way_to_a_repair_warns_of_a_lost_step() {
+    const WARNING: &str = "was lost, and may be done";
+    let mut site = Site::new("{name: list}\n{name: pay, after: [list]}");
+    let due = past_days(&site, "list", 1)[0];
+    site.set("pay", "hold");
+    site.start_backfill("list", &[due], "missing");
+    site.wait_starts("pay", 1);
+    site.server.kill();
+    site.server.wait_exit();
+    site.start_again();
+    site.clear("pay", "hold");
+    site.ends("list", due, "failed lost");
+
+    let run = site.run_id("list", due);
+    assert_all_warn(&site, due, WARNING);
+    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repeat")).text, WARNING);
+    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
+    let preview = || site.ask_backfill("list", &[due], json!({"only": "failed", "dry_run": true}), 200)["warnings"].to_string();
+    eventually("the backfill has ended", || site.list("/backfills").pop().filter(|it| !it["ended_at"].is_null()));
+    assert_has(preview(), "1 of these times were lost");
+    assert_has(repair(&site, "resume", &run), WARNING);
+    assert!(!preview().contains("were lost"));
+}
+
+#[test]
+fn a_flow_that_was_open_at_the_backup_may_be_done_and_has_no_newer_steps() {
+    let mut site = Site::new("{name: list}\n{name: pay, after: [list]}\n{name: send, after: [pay]}");
+    site.set("pay", "hold");
+    let due = site.fire("list");
+    site.wait_starts("pay", 1);
+    site.restore();
+    site.ends("list", due, "unknown");
+    let page = site.admin.0.get(&format!("/ui/runs/{}/repair", site.run_id("list", due))).text;
+    for said in [page, site.why("list", due)["advice"].to_string()] {
+        assert!(said.contains("This work may be done") && !said.contains("newer steps"), "{said}");
+    }
+}

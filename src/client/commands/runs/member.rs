@@ -122,7 +122,7 @@ impl Step {
     }
 
     /// A worker on which its command or one of its parts was given up.
-    pub fn lost_on(&self) -> Option<&WorkerId> {
+    fn lost_on(&self) -> Option<&WorkerId> {
         let of_parts = self.parts.iter().map(|part| (&part.reason, &part.worker_id));
         let mut ends = of_parts.chain(self.run.iter().map(|it| (&it.run.reason, &it.run.worker_id)));
         ends.find(|(reason, _)| **reason == Some(Open::Known(Reason::WorkerLost)))?.1.as_ref()
@@ -151,9 +151,13 @@ pub fn warn_of_lost(job: &str, worker: Option<&WorkerId>) {
     }
 }
 
-/// Warns of the parts whose work nobody knows.
-pub fn warn_of_lost_parts(flow: &Flow) {
+/// Warns of the steps and parts whose work nobody knows.
+pub fn warn_of_lost_work(flow: &Flow) {
     for step in &flow.steps {
+        warn_of_lost(step.name(), step.lost_on());
+        if step.state == Some(Open::Known(RunState::Lost)) && step.parts.is_empty() && step.lost_on().is_none() {
+            note(format_args!("warning: the work of {} was lost, and may be done. A repair runs it again", step.name()));
+        }
         let lost = some_of(step.parts_in(RunState::Lost).into_iter().map(|number| format!("part {number}")));
         if !lost.is_empty() {
             note(format_args!("warning: a repair also runs the lost work of {}, which may be done: {lost}", step.name()));

@@ -24,7 +24,7 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
     check(&ledger, &job, &request, now)?;
     let mut preview = BackfillPreview { from, until, warnings: warnings(&ledger, &job, &request, now), ..BackfillPreview::default() };
     let (mut rest, mut stranger) = (instants(&ledger, &job, UnixMs::MAX, now, from..until).peekable(), None);
-    let mut span = from..from;
+    let (mut span, mut lost) = (from..from, Vec::new());
     while rest.peek().is_some() {
         let due: Vec<_> = rest.by_ref().take(INSTANTS_MAX).collect();
         preview.due += due.len() as u64;
@@ -38,10 +38,14 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
         preview.last = chosen.instants.last().map(|due| due.at).or(preview.last);
         preview.instants.extend(chosen.instants.into_iter().map(|due| due.at).take(PREVIEW_FIRES_MAX as usize - preview.instants.len()));
         stranger = stranger.or(chosen.stranger);
+        lost.extend(chosen.lost);
         tokio::task::yield_now().await;
     }
     preview.warnings.extend(stranger.map(|at| {
         format!("The job ran at {at}, which is not an instant of today's schedule and calendar. Such runs don't count for `only`.")
+    }));
+    preview.warnings.extend(lost.first().map(|at| {
+        format!("Runs for {} of these times were lost, and may have done their work. Check that first. The first is {at}.", lost.len())
     }));
     let backup_at = ledger.restored().map(|it| it.backup_at).filter(|at| job.created_at <= *at);
     preview.warnings.extend(backup_at.filter(|at| preview.instants.first().is_some_and(|first| first <= at)).map(|at| {

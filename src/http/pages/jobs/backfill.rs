@@ -53,12 +53,12 @@ fn asked([from, until, only, parallel_max]: [&str; 4], clock: &Clock) -> Result<
     json::read(fields, &clock.present())
 }
 
-/// Starts a backfill, and leads to its runs. One click on work that may be repaired leads to the preview, which warns.
+/// Starts a backfill, and leads to its runs. One click on work that may be done leads to the preview, which warns.
 pub async fn start(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     let (context, asked) = (visit.context, asked(FIELDS.map(|name| form.text(name)), &visit.clock)?);
     if form.get("sure").is_none() {
         let families = context.engine.families_at(&[(job, asked.from)]).await.unwrap_or_default();
-        if families.iter().filter_map(|family| family.of(job)).any(|it| it.may_be_repaired) {
+        if families.iter().filter_map(|family| family.of(job)).any(|it| it.may_be_repaired || !it.lost_steps().is_empty()) {
             return Ok(reply::redirect(&preview_link(job, asked.from, asked.until, asked.only)));
         }
     }

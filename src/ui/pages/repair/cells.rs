@@ -209,6 +209,7 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             (line("Old value, unless a step writes it", &plan.reused))
             (line("Default, because it has no value", &plan.defaulted))
         }
+        (super::forms::doubts(&day.occurrence))
         @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }
         @if !plan.undone_by.is_empty() {
             div.notice.skipped {

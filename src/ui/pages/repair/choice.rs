@@ -10,7 +10,7 @@ use chrono_flow_api::cautions::Caution;
 use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
 
-use super::forms::RepairPage;
+use super::forms::{RepairPage, doubts};
 
 /// Whether a plain resume would keep work that a step may have undone, or that no longer fits.
 pub fn needs_first_step(flow: &Flow) -> bool {
@@ -70,6 +70,7 @@ pub fn choice(page: &RepairPage, flow: Option<&Flow>, clock: &Clock) -> Markup {
         Some(first) if first.verdict().has_work_left() => {
             let culprit = first.step.as_ref().map_or(Some(first.run_id), |step| step.run_id);
             html! {
+                (doubts(first))
                 @if let Some(flow) = flow { (lost_parts(flow)) (cautions(page, flow)) }
                 (main_repair(page, first, flow))
                 @if let Some(culprit) = culprit { p { "If somebody did the work by hand, " a href={ "/ui/runs/" (culprit) "/mark-done" } { "mark it as done" } "." } }

@@ -5,8 +5,9 @@ use maud::{Markup, html};
 use crate::pages::flow::is_final;
 use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
-use crate::widgets::{button, icon, input, listed};
-use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, Run};
+use crate::widgets::{button, icon, input, listed, prose};
+use chrono_flow_api::resume::lost_steps_warning;
+use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, OccurrenceResult, Run};
 
 pub struct RepairPage<'a> {
     pub run: &'a Run,
@@ -62,6 +63,12 @@ impl RepairPage<'_> {
     }
 }
 
+/// Warns of work that does not show as done, but may be.
+pub(super) fn doubts(root: &Occurrence) -> Markup {
+    let unknown = (root.result == OccurrenceResult::Unknown).then(|| "This work may be done. Check it before it runs again.".to_owned());
+    html! { @for text in unknown.into_iter().chain(lost_steps_warning(root)) { div.notice.skipped { (icon("warning")) p { (prose(&text)) } } } }
+}
+
 fn named(words: &str, steps: Vec<&JobStep>) -> Markup {
     let names = listed(steps.iter().map(|step| step.job_name.as_deref().unwrap_or("a hidden step").to_owned()));
     html! { @if !steps.is_empty() { p { (words) ": " b { bdi { (names) } } "." } } }
@@ -76,6 +83,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let with_values = later.iter().copied().filter(has_values).collect();
     let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });
     let content = html! {
+        @if let Some(root) = page.occurrences.first() { (doubts(root)) }
         p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }
         @if is_step { (page.warning_of_final_steps()) }
         div.actions {

@@ -8,7 +8,7 @@ use crate::pages::repair::{done_parts, needs_first_step};
 use crate::time::Clock;
 use crate::widgets::{button, icon};
 use chrono_flow_api::resume::has_lost_parts;
-use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, Trigger};
+use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, RunState, Trigger};
 
 use super::page::RunPage;
 
@@ -16,7 +16,7 @@ use super::page::RunPage;
 #[derive(Clone, Copy, PartialEq)]
 enum Main {
     Resume,
-    /// The user must choose the first step or check lost parts, or another flow counts by now.
+    /// The user must choose the first step or check lost work, or another flow counts by now.
     Choose,
     Repeat,
     Backfill,
@@ -28,7 +28,8 @@ fn main_repair(page: &RunPage) -> Option<Main> {
     match page.step().map(|(flow, ..)| flow) {
         Some(flow) if flow.is_resumable => {
             let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
-            Some(if counts && !needs_first_step(flow) && !flow.steps.iter().any(has_lost_parts) { Main::Resume } else { Main::Choose })
+            let has_lost_work = flow.steps.iter().any(|step| step.state == Some(RunState::Lost) || has_lost_parts(step));
+            Some(if counts && !needs_first_step(flow) && !has_lost_work { Main::Resume } else { Main::Choose })
         }
         _ if page.job.is_none() => None,
         Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),

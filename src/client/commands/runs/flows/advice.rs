@@ -1,7 +1,7 @@
 //! Names the repair that fits a flow.
 
 use crate::api::Api;
-use crate::commands::runs::member::{Flow, Member, warn_of_lost_parts};
+use crate::commands::runs::member::{Flow, Member, warn_of_lost_work};
 use crate::commands::runs::waiting::read;
 use crate::screen::note;
 use chrono_flow_api::cautions::Caution;
@@ -14,7 +14,7 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
         return;
     }
-    warn_of_lost_parts(flow);
+    warn_of_lost_work(flow);
     warn_of_cautions(api, id, None);
     if !may_repair(api) {
         note("ask somebody with the role `operator` for a repair");

@@ -10,7 +10,7 @@ use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
 use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
-use crate::commands::runs::member::{Flow, JobFlow, Member, Step, warn_of_lost, warn_of_lost_parts};
+use crate::commands::runs::member::{Flow, JobFlow, Member, Step, warn_of_lost_work};
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
@@ -54,7 +54,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let from = from.map(|job| Found::look_up(api, job)).transpose()?;
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
-    warn_of_lost_parts(&before);
+    warn_of_lost_work(&before);
     advice::warn_of_cautions(api, &id, from.as_ref().map(|from| from.job.id));
     let paused = paused_steps(api, &before);
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
@@ -72,7 +72,6 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     } else {
         warn_of_rolled_back_parts(&before);
     }
-    before.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they don't run now: {paused}"));
     }

@@ -8,7 +8,7 @@ use crate::commands::find_job::Found;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::find::{Meant, Which, meant};
 use crate::commands::runs::flows::{advice, output};
-use crate::commands::runs::member::{Flow, Step, warn_of_lost, warn_of_lost_parts};
+use crate::commands::runs::member::{Flow, Step, warn_of_lost, warn_of_lost_work};
 use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
@@ -38,8 +38,7 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     let (from, only) = (name(from)?, name(only)?);
     if let Some(flow) = flow {
         let may_run_anew = |step: &Step| !rest && only.as_deref().is_none_or(|only| only == step.name());
-        flow.steps.iter().for_each(|step| warn_of_lost(step.name(), step.lost_on()));
-        warn_of_lost_parts(&flow);
+        warn_of_lost_work(&flow);
         if rest && !unknown && flow.steps.iter().any(|step| !step.parts_in(RunState::Lost).is_empty()) {
             return Err(Failure::Failed("parts were lost, and may be done. Check them. To run them with the rest, add --unknown".into()));
         }
