@@ -169,7 +169,7 @@ fn stands_in(old: &Occurrence, root: &Job, before: UnixMs, due: UnixMs) -> bool 
 
 /// Whether a move that today's calendar gives was really made, by the schedule or by a backfill.
 async fn was_moved(reader: &mut Reader<'_>, root: &Job, due: Due) -> bool {
-    if reader.ledger.marks(root.id).moves_from.contains_key(&origin(due)) || origin(due) < root.created_at {
+    if reader.ledger.marks(root.id).moves_from.contains_key(&origin(due)) || due.at.max(origin(due)) < root.created_at {
         return true;
     }
     match between(reader, root.id, origin(due), origin(due)).await.pop() {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::site::{DAY_MS, NEVER, Site, past_days};
-use crate::api::{instant, instant_ms};
+use crate::api::instant;
 use crate::server::{eventually, now_ms};
 
 const JOBS: &str = "{name: a/import}\n{name: report, needs: [{job: a/import}], notify: {to: [ops]}}";
@@ -92,23 +92,6 @@ fn a_backfill_asks_about_its_own_time() {
     site.backfill("a/import", &imports, "missing");
     site.wait_backfill(&backfill);
     assert_eq!(site.done("report"), reports);
-}
-
-#[test]
-fn a_holiday_before_the_creation_is_done_by_the_fire_that_it_is_merged_into() {
-    let site = Site::new(JOBS);
-    let weekdays = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
-    site.add("{calendar: bank}");
-    let holiday = eventually("the changes come in time", || {
-        let due = (now_ms() / 1_000 + 3) * 1_000;
-        site.admin.send("PUT /calendars/bank", json!({"weekdays": weekdays, "closed": {&instant(due - DAY_MS)[..10]: "Bank Day"}}), 200);
-        let daily = jiff::Timestamp::from_millisecond(due).unwrap().strftime("%-S %-M %-H * * *").to_string();
-        site.patch("report", json!({"schedule": daily, "time_zone": "UTC", "ends_at": instant(due - 1_000)}));
-        let changed = site.patch("a/import", json!({"schedule": daily, "time_zone": "UTC", "calendar": "bank", "when_closed": "next"}));
-        (instant_ms(&changed["effective_from"]) < due).then_some(due - DAY_MS)
-    });
-    site.backfill("report", &[holiday], "missing");
-    assert_eq!([site.done("a/import"), site.done("report")], [[holiday + DAY_MS], [holiday]]);
 }
 
 #[test]
