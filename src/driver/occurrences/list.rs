@@ -302,16 +302,27 @@ impl Reader<'_> {
         let timers = jobs.iter().filter_map(|job| self.ledger.newest_undone_timer(*job)).collect();
         let sought = Sought { times, timers, ..Sought::default() };
         let mut all = Vec::from_iter(self.complete(found, sought).await?.into_iter().flat_map(|family| family.occurrences));
+        let ledger = self.ledger.clone();
         let is_urgent = |it: &Occurrence| match it.key {
             // Other timers are nearly always open.
-            Some(_) => it.verdict().leaves_timer_undone() && self.ledger.undone_timers(it.job_id).is_some(),
+            Some(_) => it.verdict().leaves_timer_undone() && ledger.undone_timers(it.job_id).is_some(),
             None => {
                 it.result == OccurrenceResult::Open || troubled.contains(&(it.job_id, it.due_at)) && it.result != OccurrenceResult::Excused
             }
         };
         all.sort_by_key(|it| (is_urgent(it), it.due_at, it.is_repaired));
-        let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, it)));
-        Ok(jobs.iter().filter_map(|job| last.remove(job)).collect())
+        let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, (is_urgent(&it), it))));
+        // A job that has only backfills has no last run, until one of their times is repeated. That must not hide a later one.
+        for (_, it) in last.values_mut().filter(|(is_urgent, it)| !is_urgent && it.is_repaired && !it.is_manual) {
+            if self.ledger.job(self.ledger.root_of(it.job_id)).is_some_and(|root| it.due_at < root.created_at) {
+                let results = OccurrenceResult::ALL.into_iter().filter(|result| *result != OccurrenceResult::Excused).collect();
+                let later = OccurrenceQuery { since: Some(it.due_at + 1), results, limit: 1, ..OccurrenceQuery::without_timers(it.job_id) };
+                if let Some(newest) = self.page(&later).await?.occurrences.pop() {
+                    *it = newest;
+                }
+            }
+        }
+        Ok(jobs.iter().filter_map(|job| Some(last.remove(job)?.1)).collect())
     }
 }
 

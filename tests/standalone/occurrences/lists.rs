@@ -119,3 +119,18 @@ fn the_list_of_failures_has_a_cancelled_fan_out_with_failed_parts() {
     site.run_to("alone", "failed");
     assert_pages(&site, "/occurrences?result=failed", &site.list("/occurrences"), |_| true);
 }
+
+#[test]
+fn the_repeat_of_an_old_day_hides_no_later_day_of_a_backfill() {
+    let site = Site::new("{name: load}");
+    let days = past_days(&site, "load", 1);
+    site.backfill("load", &days[..2], "missing");
+    site.set("load", "fail");
+    site.backfill("load", &days[2..], "missing");
+    site.clear("load", "fail");
+    site.repeat("load", days[0]);
+    eventually("the repeat is done", || (site.done("load").len() == 3).then_some(()));
+    site.ends("load", days[0], "done");
+    let last = &site.admin.get(&format!("{}?last_occurrence=true", site.path("load")))["last_occurrence"];
+    assert_eq!((&last["result"], instant_ms(&last["due_at"])), (&json!("failed"), days[2]));
+}
