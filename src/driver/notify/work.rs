@@ -47,7 +47,10 @@ impl Work {
         let origin = root.map_or(due.at, |root| ledger.days().origin_of(root, due, detail.found_by));
         let clock = root.map_or_else(|| LocalClock::of(&JobSpec::default()), |root| ledger.days().clock_of(root, due.at, detail.found_by));
         let not_done = match &detail.remark {
-            Some(Remark::Left(left)) => left.clone(),
+            // A message can wait for longer than a repair takes.
+            Some(Remark::Left(left)) => {
+                Vec::from_iter(left.iter().copied().filter(|it| it.first != it.last || !ledger.is_repaired(run.job_id, it.last)))
+            }
             Some(Remark::Backfill { times, .. }) => times.iter().copied().map(Times::one).collect(),
             _ => Vec::new(),
         };
@@ -149,7 +152,7 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
     };
     let named = Vec::from_iter(not_done.iter().map(name)).join(", ");
     match remark {
-        Some(Remark::Left(left)) if !left.is_empty() => format!(" Still not done, or unknown: {named}."),
+        Some(Remark::Left(_)) if !not_done.is_empty() => format!(" Still not done, or unknown: {named}."),
         Some(Remark::Overtaken) => " A later time is done, so no recovery will follow.".into(),
         Some(Remark::Backfill { count, times }) => {
             let more = if *count > times.len() as u64 { ", and more" } else { "" };

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::site::{Site, assert_has, past_days};
+use super::site::{Site, assert_has, not_done, past_days};
 use crate::inbox::Manner;
 use crate::server::eventually;
 
@@ -175,4 +175,36 @@ fn a_flow_that_was_open_at_the_backup_may_be_done_and_has_no_newer_steps() {
     for said in [page, site.why("list", due)["advice"].to_string()] {
         assert!(said.contains("This work may be done") && !said.contains("newer steps"), "{said}");
     }
+}
+
+#[test]
+fn the_second_reader_of_a_message_does_not_repeat_its_work() {
+    let site = Site::new("{name: list}");
+    let (due, failed) = fail(&site, &["list"]);
+    repair(&site, "repeat", &failed);
+    let repeated = site.run_id("list", due);
+    site.client().fails(&format!("run repeat {failed}"), &format!("To run it once more, name its run: {repeated}"));
+    assert_eq!(site.done("list"), [due]);
+    repair(&site, "repeat", &repeated);
+    assert_eq!(site.done("list"), [due; 2]);
+}
+
+#[test]
+fn a_recovery_that_has_waited_names_no_time_that_was_repaired_meanwhile() {
+    let site = Site::new("{name: list}");
+    let away = site.target("away", "webhook");
+    site.patch("list", json!({"notify": {"to": ["away"]}}));
+    site.set("list", "fail");
+    let [repaired, left] = [(); 2].map(|()| site.fire_to("list", "failed"));
+    eventually("the failure is told", || away.taken().pop());
+    away.set(Manner::Answers(503));
+    site.clear("list", "fail");
+    site.fire_to("list", "done");
+    site.repeat("list", repaired);
+    site.ends("list", repaired, "done");
+    let tries = away.letters().len();
+    eventually("no older try is on its way", || (away.letters().len() > tries).then_some(()));
+    away.set(Manner::Answers(200));
+    let recovery = eventually("the recovery comes", || away.taken().iter().map(|it| it.json()).find(|it| it["type"] == "job.recovery"));
+    assert_eq!(not_done(&recovery["data"]), [left]);
 }

@@ -30,8 +30,16 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     let id = look_up(api, screen, typed)?;
     let flow = waiting::read::<Flow>(api, &format!("/runs/{id}/flow"));
     let root = flow.iter().flat_map(|flow| &flow.steps).find_map(|step| step.run.as_ref()).map(|member| member.run.id);
-    let may_be_done = |it: OccurrenceSummary| it.may_be_repaired || it.result == OccurrenceResult::Unknown;
-    if !unknown && root.or(id.parse().ok().map(RunId)).and_then(|run| waiting::occurrence(api, run)).is_some_and(may_be_done) {
+    let named = waiting::read::<RunSummary>(api, &format!("/runs/{id}"));
+    let root = root.or(named.as_ref().map(|run| run.id));
+    let occurrence = root.and_then(|run| waiting::occurrence(api, run));
+    // Several people can follow the advice of one message.
+    let is_for_repair = only.is_none() && (unknown || named.as_ref().is_some_and(|run| run.state != RunState::Succeeded));
+    let is_replaced = |it: &&OccurrenceSummary| it.result == OccurrenceResult::Done && it.is_repaired && Some(it.run_id) != root;
+    if let Some(done) = occurrence.as_ref().filter(is_replaced).filter(|_| is_for_repair) {
+        return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", done.run_id)));
+    }
+    if !unknown && occurrence.is_some_and(|it| it.may_be_repaired || it.result == OccurrenceResult::Unknown) {
         let cause = "this work may be done, because its result is unknown or from a backup";
         return Err(Failure::Failed(format!("{cause}. Check it. To repeat it, add --unknown")));
     }
@@ -52,7 +60,7 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         if !flow.is_resumable || from.is_none() && only.is_none() && !rest {
             warn_of_last_success(api, flow.steps.iter().filter_map(|step| step.job_id));
         }
-    } else if let Some(run) = waiting::read::<RunSummary>(api, &format!("/runs/{id}")) {
+    } else if let Some(run) = named {
         warn_of_lost(&run.job_name, run.worker_id.as_ref().filter(|_| run.reason.is_some_and(|it| it == Reason::WorkerLost)));
         warn_of_last_success(api, [run.job_id].into_iter());
     }
