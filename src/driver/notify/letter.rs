@@ -12,7 +12,9 @@ use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
 use chrono_flow_model::trouble::some_names;
-use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, On, Run, RunState, TargetKind, Trigger, UnixMs};
+use chrono_flow_model::{
+    Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, On, Reason, Run, RunState, StepEdge, TargetKind, Trigger, UnixMs,
+};
 use std::collections::BTreeSet;
 
 use super::work::{Work, timers_in_words};
@@ -94,6 +96,7 @@ impl Letter {
         if self.is_good {
             self.name_given_up(ledger);
             self.name_undone_timers(ledger);
+            self.name_stuck_flows(ledger);
         }
         match kind {
             TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
@@ -126,6 +129,23 @@ impl Letter {
     fn name_undone_timers(&mut self, ledger: &Ledger) {
         for (run, undone) in self.runs.iter().filter_map(|run| Some((run, ledger.undone_timers(run.job_id)?))) {
             self.text += &format!(" Still not done: {} of {}.", timers_in_words(undone.times.count), run.job_name);
+        }
+    }
+
+    /// A lost step that succeeds late does not start the steps after it. The message about those can come a minute after this one.
+    fn name_stuck_flows(&mut self, ledger: &Ledger) {
+        for run in self.runs.iter().filter(|run| ledger.is_step(run.job_id)) {
+            let Some(flow) = ledger.flow_of(run.id).and_then(|id| ledger.group(id)) else { continue };
+            let Some(late) = flow.members.iter().position(|step| step.job == run.job_id && !step.has_succeeded()) else { continue };
+            let needs_it = |edge: &StepEdge| edge.step as usize == late && edge.on == On::Success;
+            let mut next = flow.members.iter().filter(|step| step.after.iter().any(needs_it));
+            if next.any(|step| step.end.is_some_and(|end| end.reason == Some(Reason::Upstream))) {
+                if self.count == 1 {
+                    self.title += ", but its flow is not done";
+                }
+                self.text +=
+                    &format!(" Steps after {} have not run. This names the repair: chrono-flow flow show {}", run.job_name, run.id);
+            }
         }
     }
 

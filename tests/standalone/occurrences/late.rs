@@ -128,3 +128,18 @@ fn every_repair_builds_on_a_late_success() {
         assert_eq!(["pay", "mail"].map(|step| site.started(&format!("{name}/{step}")).len()), [1, 1], "{name}");
     }
 }
+
+#[test]
+fn the_recovery_of_a_late_step_says_that_its_flow_is_stuck() {
+    let site = Site::new("{name: list}\n{name: pay, after: [list], notify: {to: [ops]}}\n{name: mail, after: [pay]}");
+    let worker = site.start_worker();
+    site.patch("pay", json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1}));
+    site.set("pay", "hold");
+    site.run("list");
+    site.wait_starts("pay", 1);
+    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    site.clear("pay", "hold");
+    site.hears("ops", &["pay failure"]);
+    kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
+    assert_has(&site.hears("ops", &["pay recovery"])["text"], "Steps after pay have not run");
+}
