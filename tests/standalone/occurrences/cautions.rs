@@ -208,3 +208,28 @@ fn a_recovery_that_has_waited_names_no_time_that_was_repaired_meanwhile() {
     let recovery = eventually("the recovery comes", || away.taken().iter().map(|it| it.json()).find(|it| it["type"] == "job.recovery"));
     assert_eq!(not_done(&recovery["data"]), [left]);
 }
+
+#[test]
+fn a_page_that_was_opened_before_a_repair_repeats_nothing() {
+    let site = Site::new("{name: list}");
+    let origin = format!("http://{}", site.server.address());
+    let headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Origin", &origin)];
+    let send = |form: &str| site.admin.0.form("/ui/do", &headers, form).status;
+    for (page, how) in [("repair", "repeat"), ("repair", "mark-done --reason paid"), ("repeat", "repeat")] {
+        let (due, run) = fail(&site, &["list"]);
+        let open = |page: &str| {
+            let text = site.admin.0.get(&format!("/ui/runs/{run}/{page}")).text;
+            let seen = text.split(r#"name="seen" value=""#).nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
+            format!("do=repeat&run={run}&seen={seen}")
+        };
+        let stale = open(page);
+        repair(&site, how, &run);
+        site.ends("list", due, "done");
+        assert_eq!(send(&stale), 409, "{page} {how}");
+
+        let fresh = open("repeat");
+        assert!(send(&fresh) < 400);
+        site.ends("list", due, "done");
+        assert_eq!(send(&fresh), 409, "a form that is sent again");
+    }
+}

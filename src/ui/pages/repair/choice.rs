@@ -112,7 +112,7 @@ fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Ma
         },
         _ => html! {
             p { "All its work runs for the same due time, with the same parameters, and with the current version of each job." }
-            (button("repeat", "run", first.run_id, "primary", &html! { (icon("run")) "Run it for this time" }))
+            (page.button("repeat", first.run_id, "primary", &html! { (icon("run")) "Run it for this time" }))
             @if let Some(flow) = flow { (rest(first, flow)) }
         },
     }
@@ -145,6 +145,7 @@ fn first_step(page: &RepairPage, flow: &Flow) -> Markup {
     let (action, verb) = if flow.is_resumable { ("resume_from", "Resume") } else { ("repeat_from", "Repeat") };
     html! {
         form method="post" action="/ui/do" {
+            (page.seen())
             fieldset.first-step {
                 legend { "Begin with" }
                 p.muted { "This step runs again, and all after it." @if flow.is_resumable { " So does all other work that is left." } }

@@ -5,9 +5,9 @@ use maud::{Markup, html};
 use crate::pages::flow::is_final;
 use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
-use crate::widgets::{button, icon, input, listed, prose};
+use crate::widgets::{icon, input, listed, prose};
 use chrono_flow_api::resume::lost_steps_warning;
-use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, OccurrenceResult, Run};
+use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, OccurrenceResult, Run, RunId};
 
 pub struct RepairPage<'a> {
     pub run: &'a Run,
@@ -18,6 +18,21 @@ pub struct RepairPage<'a> {
 }
 
 impl RepairPage<'_> {
+    /// Tells the server which result the reader has seen.
+    pub(super) fn seen(&self) -> Markup {
+        html! { @if let Some(first) = self.occurrences.first() { input type="hidden" name="seen" value=(version(first)); } }
+    }
+
+    pub(super) fn button(&self, action: &str, run: RunId, class: &str, content: &Markup) -> Markup {
+        html! {
+            form method="post" action="/ui/do" {
+                input type="hidden" name="run" value=(run);
+                (self.seen())
+                button name="do" value=(action) class=(class) { (content) }
+            }
+        }
+    }
+
     /// All steps after that of the run.
     fn later_steps(&self) -> Vec<&JobStep> {
         let mut reached = Vec::new();
@@ -63,6 +78,11 @@ impl RepairPage<'_> {
     }
 }
 
+/// It changes with each repair.
+pub fn version(occurrence: &Occurrence) -> String {
+    format!("{}.{}", occurrence.run_id, occurrence.finished_at.map_or(0, |at| at.0))
+}
+
 /// Warns of work that does not show as done, but may be.
 pub(super) fn doubts(root: &Occurrence) -> Markup {
     let unknown = (root.result == OccurrenceResult::Unknown).then(|| "This work may be done. Check it before it runs again.".to_owned());
@@ -81,7 +101,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let stale = later.iter().copied().filter(|step| page.was_needed(step) && !is_final(&step.after)).collect();
     let has_values = |step: &&JobStep| page.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && !it.parameters.is_empty());
     let with_values = later.iter().copied().filter(has_values).collect();
-    let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });
+    let choice = |action, class, label: &str| page.button(action, page.run.id, class, &html! { (label) });
     let content = html! {
         @if let Some(root) = page.occurrences.first() { (doubts(root)) }
         p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }

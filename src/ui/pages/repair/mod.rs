@@ -7,4 +7,4 @@ mod choice;
 mod forms;
 
 pub use choice::{choice, done_parts, needs_first_step};
-pub use forms::{RepairPage, mark_done, repeat};
+pub use forms::{RepairPage, mark_done, repeat, version};

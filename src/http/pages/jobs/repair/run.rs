@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hyper::StatusCode;
 use maud::Markup;
 
 use crate::api::lookup::{self, history};
@@ -14,7 +15,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_model::flows::values;
 use chrono_flow_model::{JobFlow, Permit, RepairRequest, RunId, Values};
 use chrono_flow_ui::Clock;
-use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat};
+use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat, version};
 
 /// `GET /ui/runs/{run}/repair`
 pub async fn choose(context: Arc<Context>, request: Request) -> Answer {
@@ -62,6 +63,12 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
         }
         _ => RepairRequest::Repeat,
     };
+    if let Some(seen) = form.get("seen")
+        && context.engine.occurrences_with(id).await?.first().is_some_and(|now| version(now) != seen)
+    {
+        let cause = "the result has changed since you opened the page, perhaps by a repair. Nothing was started. Reload the page";
+        return Err(Problem::new(StatusCode::CONFLICT, "repaired_meanwhile", cause));
+    }
     let is_whole = request == RepairRequest::Repeat;
     let root = context.engine.repair(id, request, context.caller.requester(None)).await?.occurrence;
     // The repair has begun, so a failure to read it must not look like a refusal.
