@@ -187,6 +187,15 @@ fn the_second_reader_of_a_message_does_not_repeat_its_work() {
     assert_eq!(site.done("list"), [due]);
     repair(&site, "repeat", &repeated);
     assert_eq!(site.done("list"), [due; 2]);
+
+    site.add("{name: send, after: [list]}");
+    let (due, _) = fail(&site, &["send"]);
+    let failed = site.run_id("send", due);
+    repair(&site, "resume", &failed);
+    for how in ["resume", "repeat"] {
+        site.client().fails(&format!("run {how} {failed}"), "a repair has done this work since");
+    }
+    assert_eq!(site.done("send"), [due]);
 }
 
 #[test]

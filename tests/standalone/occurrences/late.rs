@@ -143,3 +143,25 @@ fn the_recovery_of_a_late_step_says_that_its_flow_is_stuck() {
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
     assert_has(&site.hears("ops", &["pay recovery"])["text"], "Steps after pay have not run");
 }
+
+#[test]
+fn a_resume_names_the_parts_that_succeeded_after_the_final_step() {
+    let site = Site::new("{name: sum, fan_out: {shards: 2}}\n{name: tidy, after: [{job: sum, on: flow_end}]}");
+    let worker = site.start_worker();
+    site.patch("sum", json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1}));
+    site.patch("tidy", json!({"worker_selector": {"worker": "standalone"}}));
+    site.set("sum.1", "hold");
+    let due = site.run("sum");
+    site.wait_starts("sum.1", 1);
+    let flow = format!("/runs/{}/flow", site.run_id("sum", due));
+    let succeeds = |part: usize| {
+        eventually("the part succeeds", || (site.admin.get(&flow)["steps"][0]["parts"][part]["state"] == "succeeded").then_some(()));
+    };
+    succeeds(0);
+    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    site.clear("sum.1", "hold");
+    site.ends("sum", due, "failed");
+    kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
+    succeeds(1);
+    assert_has(warnings(&site, "run resume sum --from sum"), "runs it again: part 1 of sum");
+}

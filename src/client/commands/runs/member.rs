@@ -128,6 +128,14 @@ impl Step {
         ends.find(|(reason, _)| **reason == Some(Open::Known(Reason::WorkerLost)))?.1.as_ref()
     }
 
+    /// Names the step, or its parts, if their success came after a roll-back or a final step.
+    fn rolled_back(&self) -> String {
+        let is_so = |reason: &Option<Open<Reason>>| *reason == Some(Open::Known(Reason::RolledBack));
+        let own = self.run.iter().filter(|it| is_so(&it.run.reason)).map(|_| self.name().to_owned());
+        let parts = self.parts.iter().enumerate().filter(|(_, part)| is_so(&part.reason));
+        some_of(own.chain(parts.map(|(number, _)| format!("part {number} of {}", self.name()))))
+    }
+
     /// The numbers of the parts in this state, unless the whole step has succeeded.
     pub fn parts_in(&self, state: RunState) -> Vec<usize> {
         let parts = self.parts.iter().enumerate().filter(|_| self.state != Some(Open::Known(RunState::Succeeded)));
@@ -161,6 +169,13 @@ pub fn warn_of_lost_work(flow: &Flow) {
         let lost = some_of(step.parts_in(RunState::Lost).into_iter().map(|number| format!("part {number}")));
         if !lost.is_empty() {
             note(format_args!("warning: a repair also runs the lost work of {}, which may be done: {lost}", step.name()));
+        }
+        let rolled_back = step.rolled_back();
+        if !rolled_back.is_empty() {
+            note(format_args!(
+                "warning: this work has succeeded after it was lost, and may have been undone. A repair of it, and every resume, runs it \
+                 again: {rolled_back}"
+            ));
         }
     }
 }

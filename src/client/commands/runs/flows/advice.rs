@@ -2,13 +2,13 @@
 
 use crate::api::Api;
 use crate::commands::runs::member::{Flow, Member, warn_of_lost_work};
-use crate::commands::runs::waiting::read;
+use crate::commands::runs::waiting::{occurrence, read};
 use crate::screen::note;
 use chrono_flow_api::cautions::Caution;
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
-use chrono_flow_model::{JobId, Permit, Reason, WorkerId, WorkerState};
+use chrono_flow_model::{JobId, OccurrenceResult, Permit, Reason, WorkerId, WorkerState};
 
 pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
@@ -51,6 +51,14 @@ pub fn if_undone(id: &str) -> String {
 pub fn note_done_parts(api: &Api, id: &str) {
     if let Some(obstacle @ Obstacle::HalfDone { .. }) = obstacle(api, id) {
         note(obstacle.advice(id));
+    }
+}
+
+/// For a resume that was refused. Its advice to repeat must not cause a second repair.
+pub fn note_repair(api: &Api, flow: &Flow) {
+    let root = flow.steps.iter().find_map(|step| step.run.as_ref()).and_then(|member| occurrence(api, member.run.id));
+    if root.is_some_and(|it| it.result == OccurrenceResult::Done && it.is_repaired) {
+        note("note: a repair has done this work since, so nothing is left to do");
     }
 }
 

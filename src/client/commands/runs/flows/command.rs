@@ -63,6 +63,9 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     if answer.as_ref().is_err_and(|failure| failure.is("final_step_ran")) {
         advice::note_done_parts(api, &id);
     }
+    if answer.as_ref().is_err_and(|failure| failure.is("not_resumable")) {
+        advice::note_repair(api, &before);
+    }
     let answer = answer?;
     let now: Flow = answer.read()?;
     note_kept_clean_ups(&before, &now);
