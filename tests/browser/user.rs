@@ -180,7 +180,7 @@ impl User {
         self.look();
         for (name, value) in &form.fields {
             let field = form.field(name);
-            let tick = format!("{field}[type=checkbox][value={}]", json!(value));
+            let tick = format!("{field}:is([type=checkbox], [type=radio])[value={}]", json!(value));
             if self.browser.eval(&format!("Boolean({})", has(&tick))) == true { self.tick(&tick) } else { self.enter(&field, value) }
         }
         self.has_changed(0);

@@ -85,6 +85,10 @@ pub fn repairs(user: &mut User, api: &Api) {
     user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repeat_rest]"), &has("#story"));
     fails();
     assert_eq!([0, 1].map(|part| run_of(part) == before[part]), [true, false]);
+    let whole = api.get(&format!("/runs/{half_done}/flow")).json()["steps"][0]["run"]["id"].as_str().unwrap().to_owned();
+    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=resume_from]").with("run", whole), &has("#story"));
+    fails();
+    assert_ne!(run_of(0), before[0]);
 
     // Without later steps, the form has no values.
     let alone = api.wait_ended(api.run_now(&step, None)["id"].as_str().unwrap()).id;

@@ -54,7 +54,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/policy.rs", 1),
     ("pages/repair/cells.rs", 1),
     ("pages/repair/choice.rs", 1),
-    ("pages/repair/forms.rs", 1),
+    ("pages/repair/forms.rs", 2),
     ("pages/run/mod.rs", 1),
     ("pages/runs/filters.rs", 1),
     ("pages/secrets.rs", 1),
