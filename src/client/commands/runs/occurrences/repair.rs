@@ -34,7 +34,7 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     let own = named.as_ref().map(|run| run.id);
     let occurrence = root.or(own).and_then(|run| waiting::occurrence(api, run));
     // Several people can follow the advice of one message.
-    let is_for_repair = only.is_none() && (unknown || named.as_ref().is_some_and(|run| run.state != RunState::Succeeded));
+    let is_for_repair = only.is_none() && !rest && (unknown || named.as_ref().is_some_and(|run| run.state != RunState::Succeeded));
     let is_replaced = |it: &&OccurrenceSummary| it.result == OccurrenceResult::Done && it.is_repaired && Some(it.run_id) != own;
     if let Some(done) = occurrence.as_ref().filter(is_replaced).filter(|_| is_for_repair) {
         return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", done.run_id)));
