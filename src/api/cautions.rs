@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobFlow, JobId, On, RunState, Step, Verdict};
+use chrono_flow_model::{Flow, JobFlow, JobId, On, RunState, Stage, Step, Verdict};
 
 use crate::documents::fields::some_of;
-use crate::resume::parts_done;
+use crate::resume::{has_lost_parts, parts_done};
 
 pub struct Caution<'a> {
     pub text: String,
@@ -20,13 +20,18 @@ impl<'a> Caution<'a> {
     /// `from` is the step from which the repair runs everything anew.
     pub fn all(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Vec<Caution<'a>> {
         let mut all = Caution::of_results(flow, from);
-        all.extend(new_steps(flow, today).into_iter().chain(without_fan_out(flow, today)));
+        all.extend(Caution::of_edges(flow, today, from).into_iter().chain(without_fan_out(flow, today)).chain(new_parameters(flow, from)));
         all
+    }
+
+    /// Those for any repair that keeps the edges of the flow.
+    pub fn of_edges(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Vec<Caution<'a>> {
+        new_steps(flow, today).into_iter().chain(new_edge(flow, today, from)).collect()
     }
 
     /// Those that no edit has caused.
     pub fn of_results(flow: &'a Flow, from: Option<JobId>) -> Vec<Caution<'a>> {
-        let is_anew = |step: usize| from.is_some() && with_ancestors(flow, step).any(|step| step.job_id == from);
+        let is_anew = |step: usize| is_anew(flow, step, from);
         mixed_values(flow, is_anew).into_iter().chain(without_cause(flow, is_anew)).collect()
     }
 
@@ -36,6 +41,28 @@ impl<'a> Caution<'a> {
             None => self.text.clone(),
         }
     }
+}
+
+/// Only for a resume. A repeat keeps the old defaults.
+pub fn changed_defaults(flow: &Flow, from: Option<JobId>) -> Option<String> {
+    let runs = |number: usize, step: &Step| {
+        step.state != Some(RunState::Succeeded) || Stage::of(&step.after).is_final() || is_anew(flow, number, from)
+    };
+    let steps = flow.steps.iter().enumerate().filter(|(number, step)| runs(*number, step));
+    let names =
+        some_of(steps.flat_map(|(_, step)| &step.changed_defaults).collect::<BTreeSet<_>>().into_iter().map(|name| format!("`{name}`")));
+    (!names.is_empty())
+        .then(|| format!("After an edit, a resume gets today's default of {names}, and not the one that this work began with."))
+}
+
+/// The same, with the repair that avoids it.
+pub fn advice_on_defaults(flow: &Flow, run: impl Display) -> Option<String> {
+    let unknown = if flow.steps.iter().any(has_lost_parts) { " --unknown" } else { "" };
+    changed_defaults(flow, None).map(|text| format!("{text} To keep the old one: `chrono-flow run repeat {run} --rest{unknown}`."))
+}
+
+fn is_anew(flow: &Flow, step: usize, from: Option<JobId>) -> bool {
+    from.is_some() && with_ancestors(flow, step).any(|step| step.job_id == from)
 }
 
 fn has_work_left(step: &Step) -> bool {
@@ -98,6 +125,40 @@ fn new_steps<'a>(flow: &'a Flow, today: &JobFlow) -> Option<Caution<'a>> {
     let names = some_of(new.filter_map(|(step, _)| Some(format!("`{}`", step.job_name.as_ref()?))));
     let text = format!("This flow has its old edges, so only a whole repeat runs the newer steps: {names}.");
     (!names.is_empty()).then_some(Caution { text, start: None })
+}
+
+/// An edit lets a step wait for another step of its flow, which it did not follow.
+fn new_edge<'a>(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Option<Caution<'a>> {
+    let mut running = flow.steps.iter().enumerate().filter(|(number, step)| has_work_left(step) || is_anew(flow, *number, from));
+    running.find_map(|(number, step)| {
+        let now = today.steps.iter().find(|it| it.job_id == step.job_id)?;
+        let mut parents =
+            now.after.iter().filter(|edge| !Stage::of(&[**edge]).is_final()).filter_map(|edge| today.steps.get(edge.step as usize));
+        let has = |step: &Step, job: Option<JobId>| job.is_some() && step.job_id == job;
+        let parent = parents.find(|it| {
+            flow.steps.iter().any(|step| has(step, it.job_id)) && !with_ancestors(flow, number).any(|step| has(step, it.job_id))
+        })?;
+        let (step, parent) = (step.job_name.as_ref()?, parent.job_name.as_ref()?);
+        let text = format!("This flow has its old edges, so only in a whole repeat does `{step}` wait for `{parent}`, and get its values.");
+        Some(Caution { text, start: None })
+    })
+}
+
+/// The steps before it may write the parameter today, but keep their old values.
+fn new_parameters(flow: &Flow, from: Option<JobId>) -> Option<Caution<'_>> {
+    let starts_earlier = |number: usize, step: &Step| step.job_id != from && is_anew(flow, number, from);
+    let mut steps = flow
+        .steps
+        .iter()
+        .enumerate()
+        .filter(|(number, step)| !starts_earlier(*number, step) && (has_work_left(step) || step.job_id == from));
+    let (_, step) = steps.find(|(_, step)| !step.new_parameters.is_empty())?;
+    let (name, names) = (step.job_name.as_ref()?, some_of(step.new_parameters.iter().map(|name| format!("`{name}`"))));
+    let text = format!(
+        "An edit has added {names} to `{name}`. No earlier step has written a value, so it gets the default, if any. If a step writes it \
+         today, begin the repair with that step."
+    );
+    Some(Caution { text, start: None })
 }
 
 fn without_fan_out<'a>(flow: &'a Flow, today: &JobFlow) -> Option<Caution<'a>> {

@@ -20,7 +20,7 @@ pub enum Obstacle {
     /// The good parts of this step have had other values than an earlier step now gives.
     ValuesChanged { step: String },
     /// After a final step, a resume must name a step. This fan-out would run its good parts again.
-    HalfDone { step: String },
+    HalfDone { step: String, has_lost_parts: bool },
 }
 
 /// The number of parts that have succeeded, if others have not.
@@ -58,7 +58,8 @@ impl Obstacle {
         }
         // After a final step, the step that writes the value may not be the first that must run again.
         if flow.has_run_final_step() {
-            return Some(Obstacle::HalfDone { step: half_done(flow)?.job_name.clone()? });
+            let has_lost_parts = flow.steps.iter().any(has_lost_parts);
+            return Some(Obstacle::HalfDone { step: half_done(flow)?.job_name.clone()?, has_lost_parts });
         }
         if let Some(step) = flow.rolled_back_fan_out() {
             return Some(Obstacle::RolledBack { step: step.job_name.clone().unwrap_or_else(|| "STEP".to_owned()) });
@@ -92,10 +93,11 @@ impl Obstacle {
                  `chrono-flow run resume {run} {}`.",
                 flag("--from", step)
             ),
-            Obstacle::HalfDone { step } => format!(
+            Obstacle::HalfDone { step, has_lost_parts } => format!(
                 "Some parts of `{step}` have succeeded. To run only the other parts, and the steps that are left: \
-                 `chrono-flow run repeat {run} --rest`. If a final step has undone work, name the first step to repeat instead: \
-                 `chrono-flow run resume {run} --from STEP`."
+                 `chrono-flow run repeat {run} --rest{}`. If a final step has undone work, name the first step to repeat instead: \
+                 `chrono-flow run resume {run} --from STEP`.",
+                if *has_lost_parts { " --unknown" } else { "" }
             ),
         }
     }

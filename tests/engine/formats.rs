@@ -331,6 +331,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
             checked_at: Some(1),
             request_keys: vec![((job, Some(1)), run)],
             overtaken: vec![job],
+            defaults: [(0, values.clone())].into(),
         }))
     };
     let lost = LostWork { run: ledger.run(run).unwrap(), verdict, is_manual: false, is_partial: true, is_overtaken: false };

@@ -133,8 +133,17 @@ fn succeed_late(world: &mut World, id: JobId) {
 
 fn repair(world: &mut World, flow: RunId, action: RepairAction) {
     let request = Request { id: uuid::Uuid::from_u128(world.ledger.applied().into()), is_named: false };
-    let repair =
-        Repair { at: world.now, request, flow, action, past: None, checked_at: None, overtaken: Vec::new(), request_keys: Vec::new() };
+    let repair = Repair {
+        at: world.now,
+        request,
+        flow,
+        action,
+        past: None,
+        checked_at: None,
+        overtaken: Vec::new(),
+        request_keys: Vec::new(),
+        defaults: Default::default(),
+    };
     world.apply(vec![Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))]);
 }
 

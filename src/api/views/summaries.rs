@@ -106,6 +106,7 @@ summaries! {
         stale: Vec<String>,
         reused: Vec<String>,
         defaulted: Vec<String>,
+        old_defaults: Vec<String>,
         undone_by: Vec<String>,
         paused: Vec<String>,
     }

@@ -79,7 +79,9 @@ impl Letter {
         };
         let may_be_repaired =
             !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup);
-        if may_be_repaired {
+        if may_be_repaired && self.runs.iter().any(|run| run.job_id != self.runs[0].job_id) {
+            self.text += "\nThese results can be from a backup. Check whether the original has repaired each of them since.";
+        } else if may_be_repaired {
             self.text += &format!(" {MAY_BE_REPAIRED}");
         }
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {

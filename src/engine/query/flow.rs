@@ -69,7 +69,16 @@ fn steps_of_group(ledger: &Ledger, id: RunId, group: &Group, rows: &HashMap<RunI
             row(member).cloned().or_else(|| member.end.map(|end| Run { flow: Some(place(end).into()), ..run_of(group, member, end) }));
         let name = ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name);
         let state = member.end.map(|end| end.state).or(run.as_ref().map(|run| run.state));
-        Step { job_id: Some(member.job), job_name: Some(name.to_owned()), after: member.after.clone(), state, run, parts }
+        Step {
+            job_id: Some(member.job),
+            job_name: Some(name.to_owned()),
+            after: member.after.clone(),
+            state,
+            run,
+            parts,
+            changed_defaults: Vec::new(),
+            new_parameters: Vec::new(),
+        }
     };
     group.members.iter().map(|member| &**member).zip(0..).map(step).collect()
 }
@@ -112,6 +121,8 @@ fn steps_of_rows(count: u32, rows: &HashMap<RunId, &Run>) -> Vec<Step> {
             state: run.map(|run| run.state),
             run: run.cloned(),
             parts: (0..place.and_then(|place| place.parts).unwrap_or(0)).map(part).collect(),
+            changed_defaults: Vec::new(),
+            new_parameters: Vec::new(),
         }
     };
     (0..count).map(step).collect()

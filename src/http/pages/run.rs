@@ -65,6 +65,8 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         flow.is_resumable = is_worth_resuming(flow, occurrences);
     }
     let flow = flow.as_ref().map(Option::as_ref).map_err(String::as_str);
+    let is_resumable = flow.is_ok_and(|flow| flow.is_some_and(|flow| flow.is_resumable));
+    let today = &if is_resumable { context.engine.job_flow(run.job_id) } else { Default::default() };
     let moved = job.zip(run.moved_from).and_then(|(job, from)| context.engine.agenda(job, None)?.marks().moves_from.get(&from).cloned());
     let move_cause = moved.as_ref().map(|moved| moved.cause.as_str());
     // A row for several fires leads to the preview, which finds the missing ones.
@@ -86,6 +88,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         is_open_to_backfill,
         find,
         flow,
+        today,
         occurrences,
         excerpt: excerpt(&context, &run, flow.ok().flatten(), occurrences).await,
     };

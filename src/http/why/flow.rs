@@ -32,6 +32,10 @@ pub fn explain_member(explanation: &mut Explanation, run: &Run, flow: &Flow) {
         });
         let bad = Some(listed(bad)).filter(|bad| !bad.is_empty()).map_or(String::new(), |bad| format!(": {bad}"));
         explanation.evidence.push(format!("Its flow has {} steps, and the state `{}`{bad}.", flow.steps.len(), flow.state.name()));
+        let others = flow.steps.iter().filter_map(|step| step.run.as_ref()).filter(|other| other.job_id != run.job_id);
+        let mut failed = others.filter(|other| other.state.is_failure() && other.started_at.is_some() && !other.has_parts());
+        let output = |other: &Run| format!("To see the output of `{}`: `chrono-flow run logs {}`.", other.job_name, other.id);
+        explanation.advice.extend(failed.next().map(output));
     }
     explanation.advice.push(show(run));
 }
@@ -58,6 +62,10 @@ fn kind_of(part: &Part) -> (&'static str, Option<&'static str>) {
         (RunState::Queued, _) => ("are queued", None),
         (RunState::Staged | RunState::Running, _) => ("are starting or running", None),
         (RunState::Unreachable, _) => ("are on a silent worker", Some("To see the silent workers: `chrono-flow worker list`.")),
+        (RunState::Succeeded, Some(Reason::RolledBack)) => (
+            "succeeded after they were given up",
+            Some("A roll-back or a final step may have undone the parts that were given up, so a repair runs them again."),
+        ),
         (RunState::Succeeded, _) => ("succeeded", None),
         _ if state.is_failure() => ("failed", None),
         (RunState::Cancelled, _) => ("were cancelled", None),

@@ -1,6 +1,6 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
-use chrono_flow_api::cautions::Caution;
+use chrono_flow_api::cautions::{Caution, advice_on_defaults};
 use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, lost_steps_warning, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
@@ -50,6 +50,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     }
     explanation.advice.extend(broken.iter().flat_map(|flow| Caution::all(flow, &facts.today, None)).map(|it| it.advice(run.id)));
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
+        explanation.advice.extend(advice_on_defaults(flow, run.id));
         let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id).map(|(_, obstacle)| obstacle);
         let changed = facts.lacks_values.changed_for.clone().map(|step| Obstacle::ValuesChanged { step });
         let obstacle = obstacle.filter(|it| !matches!(it, Obstacle::HalfDone { .. })).or(changed.as_ref()).or(obstacle);
@@ -75,7 +76,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
             && broken.and_then(half_done).is_some()
             && !facts.lacks_values.rest
         {
-            let unknown = if root.may_be_done() { " --unknown" } else { "" };
+            let unknown = if root.may_be_done() || steps.iter().any(|(_, step)| has_lost_parts(step)) { " --unknown" } else { "" };
             explanation.advice.push(format!("To run only what is left: `chrono-flow run repeat {} --rest{unknown}`.", run.id));
         }
     }

@@ -114,6 +114,8 @@ pub struct Repair {
     pub overtaken: Vec<JobId>,
     /// The idempotency keys that the requests of a timer keep, by job and shard.
     pub request_keys: Vec<((JobId, Option<u32>), RunId)>,
+    /// The defaults that steps had, and that edits have changed since. They stand in for today's in this round.
+    pub defaults: BTreeMap<u32, Values>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

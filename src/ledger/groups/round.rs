@@ -31,6 +31,8 @@ pub(crate) struct Round {
     pub turn: u64,
     /// See `Repair`.
     pub request_keys: BTreeMap<(JobId, Option<u32>), RunId>,
+    /// See `Repair`.
+    pub defaults: BTreeMap<u32, Values>,
     pub finals: Finals,
     /// Somebody has asked to cancel it. Only set in a flow with final steps.
     pub is_cancelled: bool,

@@ -29,6 +29,7 @@ pub enum Code {
     NoComingRun,
     TodayChanged,
     ValueDropped,
+    DefaultChanged,
     NotifyLost,
     MovedRunLost,
     MovedRunWaits,

@@ -1,5 +1,7 @@
 //! The requests to repeat an occurrence, or to mark it as done, and their answer.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +44,8 @@ pub struct Repaired {
     /// The parameters of later steps for which a mark or the history has no value. They get their defaults, unless a step in between
     /// writes them.
     pub defaulted: Vec<String>,
+    /// The parameters that keep the default that they had, although an edit has changed it since.
+    pub old_defaults: Vec<String>,
     /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
     pub undone_by: Vec<String>,
 }
@@ -72,6 +76,8 @@ pub struct RepeatedTimers {
     pub repeated: u64,
     /// Those that can't be repeated.
     pub refused: Vec<RefusedRepeat>,
+    /// The parameters that keep the default that they had, although an edit has changed it since.
+    pub old_defaults: BTreeSet<String>,
     /// The `cursor` for the next request. It stays the same while too many repeats are open. null: no more are left.
     pub next: Option<String>,
 }

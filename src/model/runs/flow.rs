@@ -89,6 +89,13 @@ pub struct Step {
     pub run: Option<Run>,
     /// The parts of a fan-out, by their numbers.
     pub parts: Vec<Part>,
+    /// The parameters for which a resume would give another default than the step had. While the database is down, it names all defaults
+    /// of a step that was edited.
+    #[serde(default)]
+    pub changed_defaults: Vec<String>,
+    /// The parameters that an edit has added since the step ran, and that the steps before it have not written.
+    #[serde(default)]
+    pub new_parameters: Vec<String>,
 }
 
 /// The newest attempt of a part of a fan-out.

@@ -39,8 +39,17 @@ fn resume(world: &mut World, flows: &[RunId]) {
     let repair = |&flow: &RunId| {
         let request = Request { id: Uuid::new_v5(&flow.0, &world.ledger.applied().to_be_bytes()), is_named: false };
         let action = RepairAction::Resume { from: None };
-        let repair =
-            Repair { at: world.now, request, flow, action, past: None, checked_at: None, overtaken: Vec::new(), request_keys: Vec::new() };
+        let repair = Repair {
+            at: world.now,
+            request,
+            flow,
+            action,
+            past: None,
+            checked_at: None,
+            overtaken: Vec::new(),
+            request_keys: Vec::new(),
+            defaults: Default::default(),
+        };
         Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))
     };
     world.apply(flows.iter().map(repair).collect());

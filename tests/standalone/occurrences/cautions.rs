@@ -7,7 +7,7 @@ use crate::inbox::Manner;
 use crate::server::eventually;
 
 /// Lets these commands fail for one run of the flow of `list`. Returns its due time, and the run of `list`.
-fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
+pub fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
     commands.iter().for_each(|command| site.set(command, "fail"));
     let due = site.run_to("list", "failed");
     commands.iter().for_each(|command| site.clear(command, "fail"));
@@ -15,14 +15,14 @@ fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
 }
 
 #[track_caller]
-fn assert_all_warn(site: &Site, due: i64, warning: &str) {
+pub fn assert_all_warn(site: &Site, due: i64, warning: &str) {
     let run = site.run_id("list", due);
     assert_has(&site.why("list", due)["advice"], warning);
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
     assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, warning);
 }
 
-fn repair(site: &Site, how: &str, run: &str) -> String {
+pub fn repair(site: &Site, how: &str, run: &str) -> String {
     site.client().ok(&format!("run {how} {run} --wait 2>&1"))
 }
 
@@ -76,6 +76,19 @@ fn an_edit_has_added_a_step_or_ended_a_fan_out() {
 }
 
 #[test]
+fn an_edit_has_added_an_edge_between_two_steps() {
+    const WARNING: &str = "only in a whole repeat does";
+    let site = Site::new("{name: list}\n{name: load, after: [list]}\n{name: send, after: [list]}");
+    let [(due, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["load", "send"]));
+    site.patch("send", json!({"after": ["load"]}));
+    assert_has(site.admin.0.get(&format!("/ui/runs/{first}")).text, "Repair the flow…");
+    assert_all_warn(&site, due, WARNING);
+    assert_has(repair(&site, "resume", &first), WARNING);
+    assert_has(site.client().ok(&format!("run repeat {second} --from send 2>&1")), WARNING);
+    assert!(!repair(&site, "repeat", &third).contains(WARNING));
+}
+
+#[test]
 fn a_parameter_that_was_added_since_gets_its_default() {
     let site = Site::new("{name: list}\n{name: send, after: [list], parameters: {MODE: all}}");
     site.set_values("list", "WHO=ann");
@@ -85,6 +98,16 @@ fn a_parameter_that_was_added_since_gets_its_default() {
     site.patch("send", json!({"parameters": {"WHO": "nobody"}}));
     assert_has(repair(&site, "repeat --only send", &run), "may have written for WHO is gone, so later steps get the defaults");
     assert_eq!(site.notes("send").pop().unwrap(), "nobody");
+}
+
+#[test]
+fn the_advice_names_the_runs_that_its_commands_need() {
+    let site = Site::new("{name: list}\n{name: load, after: [list]}\n{name: tidy, after: [{job: load, on: failure}]}");
+    let (due, root) = fail(&site, &["load"]);
+    let failed = site.run_id("load", due);
+    assert_has(&site.why("list", due)["advice"], &format!("run logs {failed}"));
+    assert_has(repair(&site, "resume", &failed), &format!("has ended: chrono-flow run repeat {root}"));
+    repair(&site, "repeat", &root);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod alarms;
 mod cautions;
 mod days;
 mod deadlines;
+mod defaults;
 mod fan_outs;
 mod flows;
 mod late;

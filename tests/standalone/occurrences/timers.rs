@@ -92,7 +92,7 @@ fn more_timers_than_one_request_takes_are_repeated_once_and_dismissed_ones_only_
     set(&site, "mail", now_ms() - 60_000, &keys);
     site.has_metric("mail", "failures", 210);
     site.clear("mail", "fail");
-    assert_eq!(site.client().json("timer repeat mail"), json!({"repeated": 210, "refused": [], "next": null}));
+    assert_eq!(site.client().json("timer repeat mail"), json!({"repeated": 210, "refused": [], "old_defaults": [], "next": null}));
     site.has_metric("mail", "failures", 0);
     assert_eq!(sorted(site.notes("mail")), keys);
 

@@ -2,6 +2,7 @@
 
 use crate::backfills::history;
 use crate::requests::flows::refusals::{Subject, refusal};
+use crate::requests::occurrences::old_defaults;
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_engine::query::calendars::backfill::{first_left_out, instants};
@@ -47,6 +48,9 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
     preview.warnings.extend(lost.first().map(|at| {
         format!("Runs for {} of these times were lost, and may have done their work. Check that first. The first is {at}.", lost.len())
     }));
+    if let Some(first) = preview.instants.first() {
+        preview.warnings.extend(old_defaults::of_backfill(inner, &ledger, &job, *first).await);
+    }
     let backup_at = ledger.restored().map(|it| it.backup_at).filter(|at| job.created_at <= *at);
     preview.warnings.extend(backup_at.filter(|at| preview.instants.first().is_some_and(|first| first <= at)).map(|at| {
         format!("The history is from a backup of {at}. Times that the original has repaired or backfilled since then would run twice.")

@@ -17,6 +17,7 @@ use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values};
 
+use super::occurrences::old_defaults;
 use refusals::{Subject, names, refusal};
 
 /// A flow that the ledger has waits this long for the details in the database.
@@ -40,7 +41,11 @@ impl FlowsApi for EngineHandle {
             Some(_) => tokio::time::timeout(ROWS_WAIT, reading).await.unwrap_or(Ok(Vec::new())),
             None => reading.await,
         };
-        let found = flow::view(&ledger, id, stored.iter().flatten().chain(&live));
+        let rows = || stored.iter().flatten().chain(&live);
+        let mut found = flow::view(&ledger, id, rows());
+        if let Some(flow) = found.as_mut().filter(|flow| flow.is_resumable) {
+            old_defaults::show(&self.inner, &ledger, flow, &rows().map(|run| (run.id, run)).collect()).await;
+        }
         match stored {
             Err(error) if found.as_ref().is_none_or(|flow| flow.state == RunState::Lost) => Err(error.into()),
             _ => Ok(found),

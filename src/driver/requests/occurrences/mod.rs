@@ -1,8 +1,9 @@
 //! Lists occurrences, and starts their repairs. `timers` repeats many at once, and `objections` explains refusals.
-//! `given_values` refuses a repair that would drop one.
+//! `given_values` refuses a repair that would drop one, and `old_defaults` finds those that an edit has changed.
 
 mod given_values;
 mod objections;
+pub(super) mod old_defaults;
 mod timers;
 
 use std::sync::Arc;
@@ -109,6 +110,7 @@ impl OccurrencesApi for EngineHandle {
                 paused: Vec::new(),
                 reused: Vec::new(),
                 defaulted: Vec::new(),
+                old_defaults: Vec::new(),
                 undone_by: Vec::new(),
             });
         }
@@ -116,18 +118,22 @@ impl OccurrencesApi for EngineHandle {
         let overtaken = if root.key.is_some() { Vec::new() } else { self.inner.overtaken(root.job_id, root.due_at).await? };
         let field = if matches!(asked, RepairRequest::RepeatOnly(_)) { "only" } else { "from" };
         let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
-        let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
+        let mut plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
         if let Some(unfit) = plan.command.as_ref().and_then(|command| reader.ledger.obstacle_to(command)) {
             return Err(refusal(&reader.ledger, unfit, &Subject::default()).into());
         }
-        if let Some(repair) = &plan.command {
+        if let Some(repair) = &mut plan.command {
             given_values::check(&self.inner, &reader.ledger, repair, &family.runs).await.map_err(EngineError::Flow)?;
+            let mut notable = old_defaults::keep(&self.inner, &reader.ledger, repair, &family).await.map_err(EngineError::Flow)?;
+            notable.unwritten.extend(plan.defaulted);
+            (plan.old_defaults, plan.defaulted) = (Vec::from_iter(notable.old_defaults), Vec::from_iter(notable.unwritten));
+            plan.reused.retain(|name| !plan.old_defaults.contains(name));
         }
         Ok(RepairPlan { command: plan.command.map(|command| Repair { overtaken, ..command }), ..plan })
     }
 
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
-        let RepairPlan { run, flow: flow_id, root, command, stale, paused, reused, defaulted, undone_by, .. } = plan;
+        let RepairPlan { run, flow: flow_id, root, command, stale, paused, reused, defaulted, old_defaults, undone_by, .. } = plan;
         if let Some(repair) = command {
             let step = names(&self.inner.shared.current(), repair.action.job()).pop().unwrap_or_default();
             let (action, extent) = match &repair.action {
@@ -154,7 +160,7 @@ impl OccurrencesApi for EngineHandle {
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };
-        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted, undone_by })
+        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused, reused, defaulted, old_defaults, undone_by })
     }
 
     async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Result<RepeatedTimers, EngineError> {
@@ -223,6 +229,7 @@ impl EngineState {
             checked_at: None,
             overtaken,
             request_keys: Vec::new(),
+            defaults: Default::default(),
         };
         if flow.is_resumable && !reader.ledger.has_made(&request) {
             given_values::check(self, &reader.ledger, &repair, &[]).await.map_err(EngineError::Flow)?;

@@ -14,8 +14,8 @@ use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, Repeat
 use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
 
-use super::given_values;
 use super::objections::in_words;
+use super::{given_values, old_defaults};
 
 /// A job has at most this many open repeats. A request reads as many timers at a time.
 const OPEN_MAX: usize = 200;
@@ -94,7 +94,7 @@ pub(super) async fn repeat(
             } else if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else {
-                planned.push((own, plan(&reader, family, own, now, requester).await));
+                planned.push((own, plan(&reader, family, own, now, requester, &mut answer.old_defaults).await));
             }
         }
         let repairs = planned.iter().filter_map(|(_, repair)| repair.clone().ok());
@@ -189,6 +189,7 @@ async fn plan(
     root: &Occurrence,
     now: UnixMs,
     requester: &Requester,
+    old_defaults: &mut BTreeSet<String>,
 ) -> Result<Repair, Box<FlowError>> {
     let ledger = &reader.ledger;
     // Each repair is a request of its own.
@@ -199,8 +200,10 @@ async fn plan(
     // The rights of the caller were checked for today's flow.
     let today = names(ledger, ledger.later_steps(root.job_id).into_iter().chain([root.job_id]));
     let repair = plan.command.filter(|_| plan.selected.iter().all(|step| today.contains(step)));
-    let repair = repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
+    let mut repair =
+        repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
     given_values::check(reader.inner, ledger, &repair, &family.runs).await?;
+    old_defaults.extend(old_defaults::keep(reader.inner, ledger, &mut repair, family).await?.old_defaults);
     ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
 }
 

@@ -31,6 +31,7 @@ pub struct RepairPlan {
     pub paused: Vec<String>,
     pub reused: Vec<String>,
     pub defaulted: Vec<String>,
+    pub old_defaults: Vec<String>,
     pub undone_by: Vec<String>,
 }
 
@@ -198,6 +199,7 @@ impl Planner<'_> {
             flow: id,
             root: root.clone(),
             defaulted,
+            old_defaults: Vec::new(),
             undone_by: names(&|step, _| builds_on_work && may_undo(step) && has_run(step)),
             selected: names(&|_, selection| selection.is_selected()),
             stale,
@@ -214,6 +216,7 @@ impl Planner<'_> {
                 checked_at: Some(self.ledger.applied()),
                 overtaken: Vec::new(),
                 request_keys: super::request_keys::kept(self.ledger, &self.family.runs),
+                defaults: BTreeMap::new(),
             }),
         })
     }

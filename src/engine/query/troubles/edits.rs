@@ -2,8 +2,10 @@
 //!
 //! The ledger may have either version, so a preview and the response to the change agree.
 
+use std::sync::Arc;
+
 use chrono_flow_api::warnings::settings::{hook_broken, target_broken};
-use chrono_flow_ledger::{Group, Ledger};
+use chrono_flow_ledger::{Group, Ledger, Member};
 use chrono_flow_model::hooks::StoredHook;
 use chrono_flow_model::settings::HOOK;
 use chrono_flow_model::{Code, Job, JobId, JobSpec, RunId, Values, Warning};
@@ -11,6 +13,7 @@ use chrono_flow_model::{Code, Job, JobId, JobSpec, RunId, Values, Warning};
 /// `new` is None for a deletion.
 pub fn warnings(ledger: &Ledger, old: &Job, new: Option<&JobSpec>) -> Vec<Warning> {
     let mut found = Vec::from_iter(new.and_then(|new| dropped_value(ledger, old, new)));
+    found.extend(new.and_then(|new| changed_default(ledger, old, new)));
     let new_name = new.map(|new| &*new.name);
     if new_name != Some(&old.spec.name) {
         let targets = ledger.targets().filter(|(_, target)| target.job.as_deref() == Some(&old.spec.name));
@@ -32,6 +35,21 @@ fn dropped_value(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning> {
         let remedy = format!("Declare the parameter until they have ended, or cancel each, as in `chrono-flow run cancel {run}`.");
         Some(Code::ValueDropped.warn(text, remedy).at("parameters"))
     })
+}
+
+/// Work that has begun would go on with another value.
+fn changed_default(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning> {
+    let is_changed =
+        |(name, default): &(&String, &Option<String>)| default.is_some() && new.parameters.get(*name).is_some_and(|it| it != *default);
+    let (name, _) = old.spec.parameters.iter().find(is_changed)?;
+    let has_work_left = |step: &&Arc<Member>| step.job == old.id && !step.has_succeeded();
+    let of_flow = ledger.all_flows().find_map(|flow| flow.members.iter().find(has_work_left).map(|_| flow.scheduled_at));
+    let due = of_flow
+        .or_else(|| ledger.open_runs_of(old.id).find(|run| run.assigned.is_none() && run.attempt > 1).map(|run| run.scheduled_at))?;
+    let text =
+        format!("The work for {due} has begun with the old default of `{name}`. Its retries, open steps and resumes get the new one.");
+    let remedy = "Let that work end first. If it has failed, `chrono-flow run repeat` with `--rest` keeps the old default.";
+    Some(Code::DefaultChanged.warn(text, remedy).at("parameters"))
 }
 
 /// The values of the runs of a job that have not ended, and of the flows that have yet to reach it.

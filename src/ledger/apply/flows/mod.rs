@@ -41,7 +41,17 @@ impl Ledger {
                 return super::occurrences::repair(
                     self,
                     turn,
-                    Repair { at, request, flow, action, past: None, checked_at: None, overtaken: Vec::new(), request_keys: Vec::new() },
+                    Repair {
+                        at,
+                        request,
+                        flow,
+                        action,
+                        past: None,
+                        checked_at: None,
+                        overtaken: Vec::new(),
+                        request_keys: Vec::new(),
+                        defaults: Default::default(),
+                    },
                 );
             }
             FlowCommand::Succeeded { job, at } => self.note_success(turn, job, at),

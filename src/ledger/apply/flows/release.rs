@@ -70,7 +70,12 @@ impl GroupTurn<'_, '_> {
         let done = member.last.filter(|last| last.state == RunState::Succeeded && self.ledger.flows.is_resumed((self.id, number)));
         let objection = self.mark(number).or(self.objection(group, member, &run)).or(done.map(|lost| spared(self.at, lost)));
         // Later steps get their parameters at the gate.
-        let given = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0);
+        let mut given = group.parameters.clone().filter(|_| membership.part.is_some() || membership.step == 0);
+        // The row of a skipped step shows its old defaults too. The next repeat reads them there.
+        let round = self.ledger.flows.rounds.get(&self.id.flow);
+        for (name, value) in round.and_then(|round| round.defaults.get(&membership.step)).into_iter().flatten() {
+            Arc::make_mut(given.get_or_insert_default()).entry(name.clone()).or_insert_with(|| value.clone());
+        }
 
         let GroupTurn { ref mut ledger, ref mut turn, at, id } = *self;
         ledger.parameters.extend(given.map(|given| (run.id, given)));

@@ -70,8 +70,9 @@ impl FlowState {
     }
 
     fn bytes_of(&self, flow: RunId) -> u64 {
+        let round = self.round(flow);
         self.groups_of(flow).map(|(_, group)| group.bytes()).sum::<u64>()
-            + self.round(flow).parameters.values().map(|given| values::size(given) as u64).sum::<u64>()
+            + round.parameters.values().chain(round.defaults.values()).map(|given| values::size(given) as u64).sum::<u64>()
     }
 
     /// The kept flow that has replaced this one as the result of its occurrence.

@@ -131,8 +131,10 @@ fn values_for(ledger: &Ledger, run: &OpenRun) -> Option<Result<Values, String>> 
         let of_whole = all.into_iter().chain(ledger.parameters(run.id)).flat_map(|given| Values::clone(given));
         return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
     }
-    let earlier = ledger.flows.rounds.get(&place.id).and_then(|round| round.parameters.get(&place.step));
-    let given = |name: &str| earlier.into_iter().chain(flow.parameters.as_deref()).find_map(|given| given.get(name)).cloned();
+    let round = ledger.flows.rounds.get(&place.id);
+    let earlier = round.and_then(|round| round.parameters.get(&place.step));
+    let old_defaults = round.and_then(|round| round.defaults.get(&place.step));
+    let given = |name: &str| [earlier, flow.parameters.as_deref(), old_defaults].into_iter().find_map(|given| given?.get(name)).cloned();
     let value = |name: String| {
         let writers = nearest_writers(flow, place.step as usize, &name);
         let Some(first) = writers.first() else { return Some(Ok((name.clone(), given(&name)?))) };

@@ -168,7 +168,7 @@ fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result
 }
 
 fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair) {
-    let Repair { at, request, flow: id, action, past, mut overtaken, request_keys, .. } = repair;
+    let Repair { at, request, flow: id, action, past, mut overtaken, request_keys, defaults, .. } = repair;
     // Without the history: a live flow has failed, and only a later success or a deletion can have ended that trouble.
     let was_live = ledger.flows.round(id).ended_in > 0 && ledger.backfill_of(id).is_none();
     let has_failed = was_live && Verdict::of_flow(&ledger.flows.verdicts(id, &flow)).result == OccurrenceResult::Failed;
@@ -218,6 +218,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
         round.turn = ledger.flows.last_ticket;
     }
     round.request_keys = request_keys.into_iter().collect();
+    round.defaults = defaults;
     round.judged.clear();
     round.resumed.clear();
     round.is_cancelled = false;

@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use crate::groups::{Broken, End, Group, GroupId, RoundKind, derived_id};
 use crate::occurrences::{Detail, Report};
+use crate::packed::PackedJob;
 use crate::state::{Ledger, blank};
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{JobId, Membership, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Values, Verdict};
@@ -141,8 +142,11 @@ impl Work {
             detail.flow = flow.place_of(id, step);
             detail.backfill = ledger.backfill_of(id);
             if step == 0 {
-                let defaults = ledger.jobs.get(&self.root).into_iter().flat_map(|job| job.parameters());
-                let given = flow.parameters.iter().flat_map(|given| Values::clone(given));
+                // After an edit, only the history knows which defaults the run had.
+                let is_unedited = |job: &&PackedJob| flow.members.first().is_some_and(|root| root.revision == job.head().revision);
+                let defaults = ledger.jobs.get(&self.root).filter(is_unedited).into_iter().flat_map(|job| job.parameters());
+                let old = ledger.flows.rounds.get(&id).and_then(|round| round.defaults.get(&0));
+                let given = old.into_iter().chain(flow.parameters.as_deref()).flat_map(Values::clone);
                 detail.parameters = defaults.filter_map(|(name, default)| Some((name, default?))).chain(given).collect();
                 detail.parameters.retain(|name, _| !name.starts_with(crate::apply::parameters::OF_EVENT) && name != KEY_ENTRY);
             }

@@ -90,6 +90,7 @@ pub struct DayPlan {
     pub paused: Vec<String>,
     pub reused: Vec<String>,
     pub defaulted: Vec<String>,
+    pub old_defaults: Vec<String>,
     pub undone_by: Vec<String>,
 }
 
@@ -208,6 +209,7 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             (line("Keeps its old result", &plan.stale))
             (line("Old value, unless a step writes it", &plan.reused))
             (line("Default, because it has no value", &plan.defaulted))
+            (line("Old default, although it was edited", &plan.old_defaults))
         }
         (super::forms::doubts(&day.occurrence))
         @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }

@@ -6,7 +6,7 @@ use crate::pages::flow::is_final;
 use crate::pages::occurrences::result;
 use crate::time::Clock;
 use crate::widgets::{button, icon, listed, plural, prose};
-use chrono_flow_api::cautions::Caution;
+use chrono_flow_api::cautions::{Caution, changed_defaults};
 use chrono_flow_api::resume::{half_done, has_lost_parts, parts_done};
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Step, Verdict};
 
@@ -14,7 +14,8 @@ use super::forms::{RepairPage, doubts};
 
 /// Whether a plain resume would keep work that a step may have undone, or that no longer fits.
 pub fn needs_first_step(flow: &Flow) -> bool {
-    !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some() || !Caution::of_results(flow, None).is_empty()
+    let has_cautions = !Caution::of_results(flow, None).is_empty() || changed_defaults(flow, None).is_some();
+    has_cautions || !final_steps_run(flow).is_empty() || flow.rolled_back_fan_out().is_some()
 }
 
 /// Names the work that a repair from a chosen step can do twice.
@@ -38,7 +39,10 @@ fn lost_parts(flow: &Flow) -> Markup {
 }
 
 fn cautions(page: &RepairPage, flow: &Flow) -> Markup {
+    // If the user chooses the first step, any step can run.
+    let from = flow.steps.first().and_then(|root| root.job_id).filter(|_| needs_first_step(flow));
     html! {
+        @if let Some(text) = changed_defaults(flow, from) { div.notice.skipped { (icon("warning")) p { (prose(&text)) } } }
         @for caution in Caution::all(flow, page.flow, None) {
             div.notice.skipped {
                 (icon("warning"))
@@ -118,11 +122,15 @@ fn main_repair(page: &RepairPage, first: &Occurrence, flow: Option<&Flow>) -> Ma
     }
 }
 
-/// Offers to keep the parts that have succeeded.
+/// Offers to keep the parts that have succeeded, or the old defaults.
 fn rest(first: &Occurrence, flow: &Flow) -> Markup {
+    let has_old_defaults = changed_defaults(flow, None).is_some();
     html! {
-        @if let Some(step) = half_done(flow).filter(|_| first.result != OccurrenceResult::Unknown) {
-            p { "Some parts of " b { bdi { (name_of(step)) } } " have succeeded. If their work is still there, keep it." }
+        @if first.result != OccurrenceResult::Unknown && (half_done(flow).is_some() || has_old_defaults) {
+            @if let Some(step) = half_done(flow) {
+                p { "Some parts of " b { bdi { (name_of(step)) } } " have succeeded. If their work is still there, keep it." }
+            }
+            @if has_old_defaults { p { "To keep the old defaults, run only what is left." } }
             (button("repeat_rest", "run", first.run_id, "", &html! { (icon("run")) "Run only what is left" }))
         }
     }

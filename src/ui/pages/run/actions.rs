@@ -6,9 +6,10 @@ use crate::pages::backfills;
 use crate::pages::occurrences::due;
 use crate::pages::repair::{done_parts, needs_first_step};
 use crate::time::Clock;
-use crate::widgets::{button, icon};
+use crate::widgets::{button, icon, prose};
+use chrono_flow_api::cautions::{Caution, changed_defaults};
 use chrono_flow_api::resume::has_lost_parts;
-use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, RunState, Trigger};
+use chrono_flow_model::{Flow, Job, Occurrence, OccurrenceResult, Only, Run, RunState, Trigger};
 
 use super::page::RunPage;
 
@@ -29,13 +30,20 @@ fn main_repair(page: &RunPage) -> Option<Main> {
         Some(flow) if flow.is_resumable => {
             let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
             let has_lost_work = flow.steps.iter().any(|step| step.state == Some(RunState::Lost) || has_lost_parts(step));
-            Some(if counts && !needs_first_step(flow) && !has_lost_work { Main::Resume } else { Main::Choose })
+            let needs_care = needs_first_step(flow) || has_lost_work || !Caution::all(flow, page.today, None).is_empty();
+            Some(if counts && !needs_care { Main::Resume } else { Main::Choose })
         }
         _ if page.job.is_none() => None,
         Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),
         _ if page.is_open_to_backfill => Some(Main::Backfill),
         _ => repairable(page).filter(|_| has_work_left).map(|_| Main::Repeat),
     }
+}
+
+/// The warnings for a resume from the step of this run.
+fn cautions(page: &RunPage, flow: &Flow) -> Vec<String> {
+    let from = Some(page.run.job_id);
+    Caution::all(flow, page.today, from).into_iter().map(|it| it.text).chain(changed_defaults(flow, from)).collect()
 }
 
 /// The occurrence of the run, if it is one time, and all its flow has ended.
@@ -69,6 +77,7 @@ pub fn actions(page: &RunPage, clock: &Clock) -> Markup {
                         div {
                             @if let Some(flow) = flow.filter(|flow| flow.is_resumable) {
                                 (done_parts(flow))
+                                @for text in cautions(page, flow) { p { (icon("warning")) " " (prose(&text)) } }
                                 (button("resume_from", "run", run.id, "", &html! { "Resume from this step" }))
                             }
                             (other_repairs(page, main, clock))

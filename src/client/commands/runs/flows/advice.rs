@@ -4,18 +4,20 @@ use crate::api::Api;
 use crate::commands::runs::member::{Flow, Member, warn_of_lost_work};
 use crate::commands::runs::waiting::{occurrence, read};
 use crate::screen::note;
-use chrono_flow_api::cautions::Caution;
+use chrono_flow_api::cautions::{Caution, advice_on_defaults, changed_defaults};
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
-use chrono_flow_model::{JobId, OccurrenceResult, Permit, Reason, WorkerId, WorkerState};
+use chrono_flow_model::{JobFlow, JobId, OccurrenceResult, Permit, Reason, RunId, WorkerId, WorkerState};
 
 pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
         return;
     }
     warn_of_lost_work(flow);
-    warn_of_cautions(api, id, None);
+    if let Some(warning) = warn_of_cautions(api, id, None).and_then(|flow| advice_on_defaults(&flow, id)) {
+        note(format_args!("warning: {warning}"));
+    }
     if !may_repair(api) {
         note("ask somebody with the role `operator` for a repair");
     }
@@ -34,17 +36,37 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
     }
 }
 
-/// For a repair that keeps the work that has succeeded, except that after `from`.
-pub fn warn_of_cautions(api: &Api, id: &str, from: Option<JobId>) {
-    let Some(flow) = read::<chrono_flow_model::Flow>(api, &format!("/runs/{id}/flow")) else { return };
-    let today = flow.steps.first().and_then(|root| read(api, &format!("/jobs/{}/flow", root.job_id?))).unwrap_or_default();
+/// For a repair that keeps the work that has succeeded, except that after `from`. Returns the flow that it has read.
+pub fn warn_of_cautions(api: &Api, id: &str, from: Option<JobId>) -> Option<chrono_flow_model::Flow> {
+    let (flow, today) = then_and_today(api, id)?;
     for caution in Caution::all(&flow, &today, from) {
         note(format_args!("warning: {}", caution.advice(id)));
     }
+    Some(flow)
 }
 
-pub fn if_undone(id: &str) -> String {
-    format!("Only if so, repeat all when this repair has ended: chrono-flow run repeat {id}")
+/// For a repeat that begins with this step. One that begins with the root has today's edges.
+pub fn warn_of_old_edges(api: &Api, id: &str, first: &str) {
+    let Some((flow, today)) = then_and_today(api, id) else { return };
+    let Some(first) = flow.steps.iter().skip(1).find(|step| step.job_name.as_deref() == Some(first)) else { return };
+    Caution::of_edges(&flow, &today, first.job_id).iter().for_each(|caution| note(format_args!("warning: {}", caution.text)));
+}
+
+fn then_and_today(api: &Api, id: &str) -> Option<(chrono_flow_model::Flow, JobFlow)> {
+    let flow: chrono_flow_model::Flow = read(api, &format!("/runs/{id}/flow"))?;
+    let today = flow.steps.first().and_then(|root| read(api, &format!("/jobs/{}/flow", root.job_id?))).unwrap_or_default();
+    Some((flow, today))
+}
+
+pub fn warn_of_resume(api: &Api, id: &str, from: Option<JobId>) {
+    if let Some(text) = warn_of_cautions(api, id, from).and_then(|flow| changed_defaults(&flow, from)) {
+        note(format_args!("warning: {text} If that is wrong, cancel it, and set the default back before you resume again."));
+    }
+}
+
+/// `root` is the run of the first step that counts. The client refuses to repeat a failed run whose work is done.
+pub fn if_undone(root: RunId) -> String {
+    format!("Only if so, repeat all when this repair has ended: chrono-flow run repeat {root}")
 }
 
 /// For a resume that was refused because of a final step.

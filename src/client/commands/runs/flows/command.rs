@@ -55,7 +55,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     warn_of_lost_work(&before);
-    advice::warn_of_cautions(api, &id, from.as_ref().map(|from| from.job.id));
+    advice::warn_of_resume(api, &id, from.as_ref().map(|from| from.job.id));
     let paused = paused_steps(api, &before);
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
@@ -69,7 +69,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let answer = answer?;
     let now: Flow = answer.read()?;
     note_kept_clean_ups(&before, &now);
-    warn_of_final_steps(&before, &now, &id);
+    warn_of_final_steps(&before, &now);
     if is_from {
         note_repeated_parts(&before, &now);
     } else {
@@ -135,13 +135,14 @@ fn note_repeated_parts(before: &Flow, now: &Flow) {
 }
 
 /// `--from` lets a resume pass the final steps that have run, whichever step it names. A roll-back stops no resume.
-fn warn_of_final_steps(before: &Flow, now: &Flow, id: &str) {
+fn warn_of_final_steps(before: &Flow, now: &Flow) {
     let may_undo = |step: &Step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name());
     let finals = some_of(before.steps.iter().filter(|step| may_undo(step) && step.has_started()).map(|step| step.name().to_owned()));
     let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !may_undo(old) && !good_runs(old).is_disjoint(&good_runs(new)));
     let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
-    if !finals.is_empty() && !kept.is_empty() {
-        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. {}", advice::if_undone(id)));
+    let root = now.steps.iter().find_map(|step| step.run.as_ref());
+    if let Some(root) = root.filter(|_| !finals.is_empty() && !kept.is_empty()) {
+        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. {}", advice::if_undone(root.run.id)));
     }
 }
 

@@ -52,6 +52,8 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         }
         if rest {
             advice::warn_of_cautions(api, &id, None);
+        } else if let Some(from) = &from {
+            advice::warn_of_old_edges(api, &id, from);
         }
         for step in flow.steps.iter().filter(|step| may_run_anew(step) && !step.parts_in(RunState::Succeeded).is_empty()) {
             note(format_args!("warning: a repeat of {} also runs its parts that have succeeded. With --rest, it would not", step.name()));
@@ -65,6 +67,13 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
         warn_of_last_success(api, [run.job_id].into_iter());
     }
     repair(api, screen, &id, "repeat", json!(RepeatRun { from, only, rest }), wait)
+}
+
+pub fn warn_of_old_defaults(names: &[String]) {
+    if !names.is_empty() {
+        let names = names.join(", ");
+        note(format_args!("warning: this work keeps the old default of {names}. A resume, a backfill and a new run get today's"));
+    }
 }
 
 fn warn_of_last_success(api: &Api, jobs: impl Iterator<Item = JobId>) {
@@ -117,7 +126,7 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
     let before: Option<Flow> = counting.and_then(|it| waiting::read(api, &format!("/runs/{}/flow", it.run_id)));
     let ask = Ask::send("POST", format!("/runs/{id}/{verb}"), Some(body)).idempotent();
     let answer = api.call(&ask).map_err(Failure::or_server_is_older)?;
-    let RepairedSummary { occurrence, flow_id, stale, paused, reused, defaulted, undone_by } = answer.read()?;
+    let RepairedSummary { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by } = answer.read()?;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
     }
@@ -133,8 +142,13 @@ fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: b
             note(format_args!("warning: what earlier steps may have written for {names} is gone, so later steps get the defaults"));
         }
     }
+    warn_of_old_defaults(&old_defaults);
     if !undone_by.is_empty() {
-        note(format_args!("warning: {} may have undone steps that don't run again. {}", undone_by.join(", "), advice::if_undone(id)));
+        note(format_args!(
+            "warning: {} may have undone steps that don't run again. {}",
+            undone_by.join(", "),
+            advice::if_undone(occurrence.run_id)
+        ));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));

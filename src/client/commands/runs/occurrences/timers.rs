@@ -27,6 +27,7 @@ pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, 
         ]);
     }
     let all = repeat_all(api, found, RepeatTimers { since: time(since)?, until: time(until)?, unknown, cursor: None })?;
+    super::repair::warn_of_old_defaults(&Vec::from_iter(all.old_defaults.iter().cloned()));
     let refused = all.refused.len();
     if screen.is_json() {
         screen.json(&json!(all).to_string())?;
@@ -45,9 +46,10 @@ fn repeat_all(api: &Api, found: &Found, mut asked: RepeatTimers) -> Result<Repea
     let progress = Progress::waiting("repeating");
     loop {
         let ask = Ask::send("POST", format!("{}/repeat-timers", found.path()), Some(json!(asked))).repeatable();
-        let RepeatedTimers { repeated, refused, next } = api.call(&ask).map_err(Failure::or_server_is_older)?.read()?;
+        let RepeatedTimers { repeated, refused, old_defaults, next } = api.call(&ask).map_err(Failure::or_server_is_older)?.read()?;
         all.repeated += repeated;
         all.refused.extend(refused);
+        all.old_defaults.extend(old_defaults);
         progress.say(&format!("{} repeats have begun, and more follow as those end", all.repeated));
         if next.is_none() {
             return Ok(all);

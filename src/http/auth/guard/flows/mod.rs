@@ -14,7 +14,7 @@ impl EngineGuard {
     pub async fn flow(&self, run: RunId) -> Outcome<Option<Flow>> {
         let mut flow = self.whole_flow(run).await?;
         for step in flow.iter_mut().flat_map(|flow| &mut flow.steps).filter(|step| self.hides(step.job_id)) {
-            (step.job_id, step.job_name, step.run, step.parts) = Default::default();
+            (step.job_id, step.job_name, step.run, step.parts, step.changed_defaults, step.new_parameters) = Default::default();
         }
         Ok(flow)
     }

@@ -25,7 +25,7 @@ impl EngineGuard {
         let before = self.occurrence_to_repair(run, &request).await?;
         let plan = engine.plan_repair(run, request, &requester).await.map_err(|error| self.show_objection(error))?;
         self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
-        let Repaired { occurrence, flow_id, mut stale, paused, reused, defaulted, undone_by } =
+        let Repaired { occurrence, flow_id, mut stale, paused, reused, defaulted, old_defaults, undone_by } =
             engine.repair(plan, requester).await.map_err(|error| self.show_error(error))?;
         stale.retain(|name| self.sees_name(name));
         let occurrence = match self.show_occurrences(vec![occurrence]).pop() {
@@ -35,7 +35,7 @@ impl EngineGuard {
                 self.occurrences_with(run).await.unwrap_or_default().into_iter().find(|it| it.job_id == before.job_id).unwrap_or(before)
             }
         };
-        Ok(Repaired { occurrence, flow_id, stale, paused, reused, defaulted, undone_by })
+        Ok(Repaired { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by })
     }
 
     /// The plan that `repair` would follow now, without its command. Its `root` is the occurrence of the run's own job.

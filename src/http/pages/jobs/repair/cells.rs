@@ -115,10 +115,10 @@ fn request(action: Action, steps: &[StepResult], reason: &str, typed: &str) -> R
 async fn advance(context: &Context, run: RunId, request: RepairRequest, form: &Form) -> Result<Stage, Problem> {
     let requester = context.caller.requester(None);
     let planned = context.engine.preview_repair(run, request.clone(), &requester).await?;
-    let RepairPlan { root, selected, stale, paused, reused, defaulted, undone_by, .. } = planned;
+    let RepairPlan { root, selected, stale, paused, reused, defaulted, old_defaults, undone_by, .. } = planned;
     // The end of the occurrence changes with each repair, so a form that is sent again repeats nothing.
     let key = hash(&format!("{:?}", (root.run_id, root.finished_at, &selected, &paused)));
-    let plan = DayPlan { key, selected, stale, paused, reused, defaulted, undone_by };
+    let plan = DayPlan { key, selected, stale, paused, reused, defaulted, old_defaults, undone_by };
     if !form.all("seen").any(|seen| seen == plan.key) {
         return Ok(Stage::Planned(plan));
     }
