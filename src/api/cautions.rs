@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobFlow, JobId, On, RunState, Stage, Step, Verdict};
+use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunState, Stage, Step, Trigger, Verdict};
 
 use crate::documents::fields::some_of;
 use crate::resume::{has_lost_parts, parts_done};
@@ -26,7 +26,8 @@ impl<'a> Caution<'a> {
 
     /// Those for any repair that keeps the edges of the flow.
     pub fn of_edges(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Vec<Caution<'a>> {
-        new_steps(flow, today).into_iter().chain(new_edge(flow, today, from)).collect()
+        let of_root = flow.steps.first().and_then(|root| new_parent(root.run.as_ref()?, today)).map(|text| Caution { text, start: None });
+        [of_root, new_steps(flow, today), new_edge(flow, today, from), moved_step(flow, today, from)].into_iter().flatten().collect()
     }
 
     /// Those that no edit has caused.
@@ -127,21 +128,57 @@ fn new_steps<'a>(flow: &'a Flow, today: &JobFlow) -> Option<Caution<'a>> {
     (!names.is_empty()).then_some(Caution { text, start: None })
 }
 
-/// An edit lets a step wait for another step of its flow, which it did not follow.
+/// An edit lets a step wait for a job that it did not follow.
 fn new_edge<'a>(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Option<Caution<'a>> {
-    let mut running = flow.steps.iter().enumerate().filter(|(number, step)| has_work_left(step) || is_anew(flow, *number, from));
-    running.find_map(|(number, step)| {
-        let now = today.steps.iter().find(|it| it.job_id == step.job_id)?;
-        let mut parents =
-            now.after.iter().filter(|edge| !Stage::of(&[**edge]).is_final()).filter_map(|edge| today.steps.get(edge.step as usize));
-        let has = |step: &Step, job: Option<JobId>| job.is_some() && step.job_id == job;
-        let parent = parents.find(|it| {
-            flow.steps.iter().any(|step| has(step, it.job_id)) && !with_ancestors(flow, number).any(|step| has(step, it.job_id))
-        })?;
+    let is = |step: &Step, other: &JobStep| step.job_id.is_some() && step.job_id == other.job_id;
+    // A manual flow can begin in the middle. It then never had the edges from other branches.
+    let is_whole = today.steps.iter().any(|it| flow.steps.first().is_some_and(|root| is(root, it)) && it.after.is_empty());
+    let is_missing = |number: usize, parent: &JobStep| {
+        (is_whole || flow.steps.iter().any(|step| is(step, parent))) && !with_ancestors(flow, number).any(|step| is(step, parent))
+    };
+    running(flow, from).filter(|(_, step)| !Stage::of(&step.after).is_final()).find_map(|(number, step)| {
+        let parent = parents(today, step.job_id?).filter(|it| it.job_id.is_some()).find(|parent| is_missing(number, parent))?;
         let (step, parent) = (step.job_name.as_ref()?, parent.job_name.as_ref()?);
         let text = format!("This flow has its old edges, so only in a whole repeat does `{step}` wait for `{parent}`, and get its values.");
         Some(Caution { text, start: None })
     })
+}
+
+/// An edit has moved a step to another flow, or given it a schedule. `today` can be the flow of either.
+fn moved_step<'a>(flow: &'a Flow, today: &JobFlow, from: Option<JobId>) -> Option<Caution<'a>> {
+    let is_in = |step: &Step| Some(today.steps.iter().any(|it| it.job_id == step.job_id)).filter(|_| step.job_id.is_some());
+    let has_root = is_in(flow.steps.first()?)?;
+    let is_deleted = |step: &Step| step.run.as_ref().is_some_and(|run| run.reason == Some(Reason::Deleted));
+    let (_, step) = running(flow, from).find(|(_, step)| is_in(step) == Some(!has_root) && !is_deleted(step))?;
+    let text = format!(
+        "`{}` has left this flow. Unless it was deleted, a repair that keeps the old edges runs it here, without its new parents. Its new \
+         schedule or flow may then run it again. A whole repeat leaves it out.",
+        step.job_name.as_ref()?
+    );
+    Some(Caution { text, start: None })
+}
+
+/// For the run of a root or of a single job, if that job has parents today.
+pub fn new_parent(run: &Run, today: &JobFlow) -> Option<String> {
+    // A step of a lost flow has no place either.
+    let is_of_step = matches!(run.trigger, Trigger::After | Trigger::Resume | Trigger::Repeat | Trigger::FanOut);
+    let is_root = run.flow.as_ref().map_or(!is_of_step, |place| place.step == 0);
+    let parent = parents(today, run.job_id).next().filter(|_| is_root && run.trigger != Trigger::Manual && !run.trigger.is_timer())?;
+    let (name, parent) = (&run.job_name, parent.job_name.as_deref().unwrap_or("a hidden job"));
+    Some(format!(
+        "`{name}` follows `{parent}` today. A repair of this work begins with `{name}`, without that step and its values. To run today's \
+         flow for this time, backfill its root."
+    ))
+}
+
+fn parents(today: &JobFlow, job: JobId) -> impl Iterator<Item = &JobStep> {
+    let edges = today.steps.iter().filter(move |it| it.job_id == Some(job)).flat_map(|it| &it.after);
+    edges.filter_map(|edge| today.steps.get(edge.step as usize))
+}
+
+/// The steps that a repair runs, with their numbers.
+fn running(flow: &Flow, from: Option<JobId>) -> impl Iterator<Item = (usize, &Step)> {
+    flow.steps.iter().enumerate().filter(move |(number, step)| has_work_left(step) || is_anew(flow, *number, from))
 }
 
 /// The steps before it may write the parameter today, but keep their old values.

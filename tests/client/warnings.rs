@@ -207,13 +207,19 @@ fn a_new_daily_time_that_drops_or_doubles_the_run_of_today_is_warned_of() {
     api.create(job("early", "6"));
     api.create(job("late", "18"));
     let (with_old_jobs, _) = serve(move |request, _| {
-        let mut answer = api.get(request.split_once(' ').unwrap().1).json();
-        for field in ["created_at", "updated_at"] {
-            if let Some(at) = answer.get_mut(field) {
-                *at = json!("2020-01-01T00:00:00Z");
-            }
+        let response = match request.split_once(' ').unwrap().1 {
+            path @ "/schedules/preview" => api.call("POST", path, &[], Some(r#"{"schedule": "@daily", "count": 1}"#)),
+            path => api.get(path),
+        };
+        let mut answer = response.json();
+        let jobs = match &mut answer {
+            Value::Array(all) => all.as_mut_slice(),
+            one => std::slice::from_mut(one),
+        };
+        for job in jobs.iter_mut().filter(|it| it.get("updated_at").is_some()) {
+            ["created_at", "updated_at"].into_iter().for_each(|field| job[field] = json!("2020-01-01T00:00:00Z"));
         }
-        (200, answer)
+        (response.status, answer)
     });
     let plan = |shell: &Shell, name, hours| shell.run_with_input(&["apply", "-f", "-", "--dry-run"], &job(name, hours).to_string()).err;
     has(&plan(&with_old_jobs, "early", "18"), &["twice today", "[today_changed]"]);
@@ -222,6 +228,15 @@ fn a_new_daily_time_that_drops_or_doubles_the_run_of_today_is_warned_of() {
         assert_eq!(plan(&with_old_jobs, name, hours), "");
     }
     assert_eq!(plan(&teams.admin().shell, "early", "18"), "", "it did not exist at 06:00");
+
+    // A step runs at the times of its root.
+    let step = |name: &str, parent: &str| json!({"name": name, "command": "x", "after": [parent]});
+    teams.server.api().create(step("step", "early"));
+    let plan = |job: Value| with_old_jobs.run_with_input(&["apply", "-f", "-", "--dry-run"], &job.to_string()).err;
+    has(&plan(step("late", "early")), &["does not run today", "job run late", "[today_changed]"]);
+    has(&plan(step("step", "late")), &["twice today", "[today_changed]"]);
+    has(&plan(job("step", "18")), &["twice today", "job skip step"]);
+    assert_eq!(plan(job("step", "7")), "");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_engine::api::*;
-use chrono_flow_model::{Flow, RepairRequest, Run, RunId, RunState, Values};
+use chrono_flow_model::{Flow, JobSpec, RepairRequest, Run, RunId, RunState, Values};
 use serde_json::{from_value, json};
 
 use crate::promises::Observer;
@@ -12,13 +12,6 @@ use crate::sim::Sim;
 pub fn live(seed: u64) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
     runtime.block_on(async {
-        let mut sim = Sim::new(seed, &Storm { calendars_every: 1, ..Storm::with(None) });
-        sim.witness.calendars = None;
-        sim.observer = Some(Observer::default());
-        sim.users.next_ms = u64::MAX;
-        sim.is_calm = true;
-        sim.run_until(sim.now_ms + 8_000).await;
-
         // Each run of `list` writes another value.
         let jobs = [
             json!({"name": "list", "command": "2500 0 0", "description": "A"}),
@@ -28,12 +21,7 @@ pub fn live(seed: u64) {
             }),
             json!({"name": "send", "command": "30 0 0", "after": ["sum"], "parameters": {"A": null}}),
         ];
-        sim.ask(sim.leader().expect("a leader"), async |engine, _| {
-            for job in jobs {
-                engine.change(JobChange::Create(from_value(job).unwrap()), Requester::default()).await.expect("nothing has failed");
-            }
-        });
-        sim.run_until(sim.now_ms + 3_000).await;
+        let mut sim = calm(seed, jobs.map(|job| from_value(job).unwrap())).await;
         let list = sim.job_named("list").expect("it was created").id;
         sim.ask(sim.leader().expect("a leader"), async move |engine, _| {
             engine.trigger_flow(list, Values::new(), keyed("run")).await.expect("nothing has failed");
@@ -66,15 +54,33 @@ pub fn live(seed: u64) {
     });
 }
 
-async fn flow_of(engine: &EngineHandle, run: RunId) -> Flow {
+/// A cluster without faults or other users, which has these jobs.
+pub async fn calm<const N: usize>(seed: u64, jobs: [JobSpec; N]) -> Sim {
+    let mut sim = Sim::new(seed, &Storm { calendars_every: 1, ..Storm::with(None) });
+    sim.witness.calendars = None;
+    sim.observer = Some(Observer::default());
+    sim.users.next_ms = u64::MAX;
+    sim.is_calm = true;
+    sim.run_until(sim.now_ms + 8_000).await;
+
+    sim.ask(sim.leader().expect("a leader"), async move |engine, _| {
+        for job in jobs {
+            engine.change(JobChange::Create(job), Requester::default()).await.expect("nothing has failed");
+        }
+    });
+    sim.run_until(sim.now_ms + 3_000).await;
+    sim
+}
+
+pub async fn flow_of(engine: &EngineHandle, run: RunId) -> Flow {
     engine.flow(run).await.expect("nothing has failed").expect("a flow")
 }
 
-fn keyed(key: &str) -> Requester {
+pub fn keyed(key: &str) -> Requester {
     Requester { key: Some(key.into()), ..Requester::default() }
 }
 
-fn runs_of<'a>(sim: &'a Sim, job: &'a str) -> impl Iterator<Item = &'a Run> {
+pub fn runs_of<'a>(sim: &'a Sim, job: &'a str) -> impl Iterator<Item = &'a Run> {
     sim.witness.history.rows.values().map(|(_, run)| run).filter(move |run| run.job_name == job)
 }
 

@@ -22,6 +22,7 @@ mod links;
 mod mending;
 mod mutations;
 mod network;
+mod old_defaults;
 mod outside;
 mod plots;
 mod promises;

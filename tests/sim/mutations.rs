@@ -187,6 +187,7 @@ caught! {
     k2_forgets_vanished ForgetsVanished by AlarmEndsWithCause within 1 in absence;
     k3_leaves_failure_to_retry LeavesFailureToRetry by NotDoneIsTold within (59 to 60) in promises;
     k4_repairs_twice RepairsTwice by DoneOnce within 24 in promises;
+    k4_takes_new_defaults TakesNewDefaults by RightValues within 1 in old_defaults;
     k5_needs_any_day NeedsAnyDay by RightDay within 24 in promises;
     k6_deadline_ignores_open DeadlineIgnoresOpen by NotDoneIsTold within (30 to 57) in promises;
     k6_deadline_stays DeadlineStays by OneAnswer within (30 to 57) in promises;

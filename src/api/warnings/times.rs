@@ -6,7 +6,7 @@ use chrono_flow_model::schedule::{self, Agenda, JobFires, LocalClock};
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{CatchUp, Code, Date, Job, JobSpec, Overlap, UnixMs, Warning};
 
-use super::ties::Around;
+use super::ties::{Around, root};
 
 /// The length of a day on which the clocks go back.
 const DAY_MS_MAX: i64 = 25 * 3_600_000;
@@ -123,12 +123,24 @@ impl Period {
 
 /// For an edit that moves the only run of a day, a week or a month across the present.
 pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs) -> Option<Warning> {
+    let ignores = |warning: &Warning| warning.is_among(&new.ignore_warnings);
+    let (name, is_step) = (operand(&new.name), !new.after.is_empty());
+    // A step runs at the times of its root.
+    let timed = |spec: &JobSpec| match spec.after.first() {
+        Some(parent) => root(&parent.job, around).map(|root| Job { id: root.id, spec: root.spec, ..*old }).filter(|_| spec.is_enabled),
+        None => Some(Job { spec: spec.clone(), ..*old }),
+    };
+    let is_moved = is_step || !old.spec.after.is_empty();
+    if is_moved && old.spec.after == new.after {
+        return None;
+    }
+    let (old, edited) = (&timed(&old.spec)?, timed(new)?);
+    let new = &edited.spec;
     let keeps_times =
         old.spec.schedule == new.schedule && old.spec.time_zone == new.time_zone && old.spec.business_days == new.business_days;
     if keeps_times && old.spec.name == new.name || !old.spec.is_enabled || !new.is_enabled {
         return None;
     }
-    let edited = Job { spec: new.clone(), ..*old };
     // The two zones can have different dates.
     let clocks = [&old.spec, new].map(LocalClock::of);
     let mut periods = [Period::Day, Period::Week, Period::Month].into_iter().flat_map(|period| clocks.map(|it| (period, it.date(now))));
@@ -142,21 +154,32 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
         [(clocks[0], before), (clocks[1], after)].map(|(clock, at)| format!("{} at {}", clock.date(at), clock.time(at)));
     // An earlier revision may have had other times.
     let is_sure = old.updated_at < before.min(after) || old.updated_at == old.created_at;
-    let cause = if keeps_times { " `H` depends on the name." } else { "" };
-    let name = operand(&new.name);
+    let cause = match () {
+        () if is_moved => " A step runs at the times of its root.",
+        () if keeps_times => " `H` depends on the name.",
+        () => "",
+    };
     let warning = if after > now {
         let runs = if is_sure { "runs" } else { "may run" };
         Code::TodayChanged.warn(
             format!("The job {runs} twice {period}: it was due on {old_time}, and is due again on {new_time}.{cause}"),
-            format!("If once is enough, skip that run after this change: `chrono-flow job skip {name} {after}`."),
+            if is_step {
+                "If once is enough, make this change after that run of its new flow has begun.".to_owned()
+            } else {
+                format!("If once is enough, skip that run after this change: `chrono-flow job skip {name} {after}`.")
+            },
         )
     } else {
         let does = if is_sure { "does" } else { "may" };
         let until = after.plus_secs(1);
         Code::TodayChanged.warn(
             format!("The job {does} not run {period}: it is no longer due on {old_time}, and {new_time} has passed.{cause}"),
-            format!("If it is needed, run it after this change: `chrono-flow job backfill --from {after} --until {until} {name}`."),
+            if is_step {
+                format!("If it is needed, make this change after its old run, or start it by hand: `chrono-flow job run {name}`.")
+            } else {
+                format!("If it is needed, run it after this change: `chrono-flow job backfill --from {after} --until {until} {name}`.")
+            },
         )
     };
-    Some(warning.at("schedule")).filter(|warning| !warning.is_among(&new.ignore_warnings))
+    Some(warning.at(if is_step { "after" } else { "schedule" })).filter(|warning| !ignores(warning))
 }

@@ -2,7 +2,7 @@
 //!
 //! - `jobs`, `runs`, `timers`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster`
 //!   implement `engine::api`.
-//! - `job_changes` writes the changes of jobs.
+//! - `job_changes` writes the changes of jobs. `old_defaults` finds the parameters that such changes have altered since a run.
 //! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.
 
@@ -16,6 +16,7 @@ mod job_changes;
 mod jobs;
 pub mod notifications;
 mod occurrences;
+mod old_defaults;
 pub mod reads;
 mod reports;
 mod rights;

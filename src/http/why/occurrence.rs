@@ -1,6 +1,6 @@
 //! Adds the result of all the work for the instant, and the repair that fits it.
 
-use chrono_flow_api::cautions::{Caution, advice_on_defaults};
+use chrono_flow_api::cautions::{Caution, advice_on_defaults, new_parent};
 use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, lost_steps_warning, parts_done};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
@@ -49,6 +49,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
             .push(format!("Parts of `{name}` were lost, and may be done. Every repair runs them again, so check them first."));
     }
     explanation.advice.extend(broken.iter().flat_map(|flow| Caution::all(flow, &facts.today, None)).map(|it| it.advice(run.id)));
+    explanation.advice.extend(new_parent(run, &facts.today).filter(|_| can_repair && broken.is_none()));
     if let Some((flow, run)) = flows.find(|(flow, _)| is_worth_resuming(flow, &facts.occurrences)) {
         explanation.advice.extend(advice_on_defaults(flow, run.id));
         let obstacle = facts.obstacles.iter().find(|(id, _)| *id == flow.id).map(|(_, obstacle)| obstacle);

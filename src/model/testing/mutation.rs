@@ -214,6 +214,8 @@ pub enum Mutation {
     LeavesFailureToRetry,
     /// PROTOCOL K4: a flow can be resumed although another repair has its due time.
     RepairsTwice,
+    /// PROTOCOL K4: a repeat gives its steps today's defaults.
+    TakesNewDefaults,
     /// PROTOCOL K5: any occurrence that is done meets a need.
     NeedsAnyDay,
     /// PROTOCOL K6: a deadline is judged only by the work that has ended.

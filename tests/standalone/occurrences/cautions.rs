@@ -89,6 +89,40 @@ fn an_edit_has_added_an_edge_between_two_steps() {
 }
 
 #[test]
+fn an_edit_has_moved_a_step_to_another_flow() {
+    const WARNING: &str = "has left this flow";
+    let site = Site::new("{name: list}\n{name: check}\n{name: send, after: [list]}");
+    for change in [json!({"after": ["check"]}), json!({"after": [], "schedule": "@yearly"})] {
+        site.patch("send", json!({"after": ["list"], "schedule": null}));
+        let (due, run) = fail(&site, &["send"]);
+        site.patch("send", change);
+        assert_all_warn(&site, due, WARNING);
+        assert_has(site.admin.0.get(&format!("/ui/runs/{}/repair", site.run_id("send", due))).text, WARNING);
+        assert_has(repair(&site, "resume", &run), WARNING);
+    }
+}
+
+#[test]
+fn an_edit_has_put_a_new_root_before_failed_work() {
+    const WARNING: &str = "without that step and its values";
+    for steps in ["", "\n{name: send, after: [list]}"] {
+        let site = Site::new(&format!("{{name: fetch}}\n{{name: list}}{steps}"));
+        site.set("list", "fail");
+        let due = site.fire_to("list", "failed");
+        site.clear("list", "fail");
+        site.patch("list", json!({"after": ["fetch"], "schedule": null}));
+        let run = site.run_id("list", due);
+        assert_has(&site.why("list", due)["advice"], WARNING);
+        for page in ["repair", "repeat"] {
+            assert_has(site.admin.0.get(&format!("/ui/runs/{run}/{page}")).text, WARNING);
+        }
+        site.client().fails(&format!("run repeat {run}"), WARNING);
+        repair(&site, "repeat --from list", &run);
+        assert_eq!((site.done("list"), site.started("fetch").len()), (vec![due], 0));
+    }
+}
+
+#[test]
 fn a_parameter_that_was_added_since_gets_its_default() {
     let site = Site::new("{name: list}\n{name: send, after: [list], parameters: {MODE: all}}");
     site.set_values("list", "WHO=ann");

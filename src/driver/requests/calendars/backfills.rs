@@ -2,7 +2,7 @@
 
 use crate::backfills::history;
 use crate::requests::flows::refusals::{Subject, refusal};
-use crate::requests::occurrences::old_defaults;
+use crate::requests::old_defaults;
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_engine::query::calendars::backfill::{first_left_out, instants};

@@ -17,7 +17,7 @@ use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values};
 
-use super::occurrences::old_defaults;
+use super::old_defaults;
 use refusals::{Subject, names, refusal};
 
 /// A flow that the ledger has waits this long for the details in the database.

@@ -1,9 +1,8 @@
 //! Lists occurrences, and starts their repairs. `timers` repeats many at once, and `objections` explains refusals.
-//! `given_values` refuses a repair that would drop one, and `old_defaults` finds those that an edit has changed.
+//! `given_values` refuses a repair that would drop one.
 
 mod given_values;
 mod objections;
-pub(super) mod old_defaults;
 mod timers;
 
 use std::sync::Arc;
@@ -25,6 +24,7 @@ use chrono_flow_model::{
 };
 
 use super::flows::refusals::{Subject, names, refusal};
+use super::old_defaults;
 use given_values::HISTORY_WAIT;
 use objections::in_words;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::occurrences::reader::Reader;
 use crate::requests::flows::refusals::{Subject, names, refusal};
+use crate::requests::old_defaults;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, Requester};
 use chrono_flow_engine::query::occurrences::repair::{Objection, Planner, RepairPlan};
@@ -14,8 +15,8 @@ use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, Repeat
 use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
 
+use super::given_values;
 use super::objections::in_words;
-use super::{given_values, old_defaults};
 
 /// A job has at most this many open repeats. A request reads as many timers at a time.
 const OPEN_MAX: usize = 200;

@@ -78,7 +78,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     }
     facts.timers = timers;
     facts.obstacles = facts.flow.iter().chain(&facts.backfilled_flow).filter_map(|flow| obstacle(context, flow)).collect();
-    if facts.flow.is_some() || facts.backfilled_flow.is_some() {
+    if facts.flow.is_some() || facts.backfilled_flow.is_some() || facts.single_run().is_some() {
         facts.today = context.engine.job_flow(id);
     }
     if let Some(root) = facts.occurrences.first().filter(|root| root.result.is_undone()) {

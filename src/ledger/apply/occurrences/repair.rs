@@ -218,7 +218,7 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair)
         round.turn = ledger.flows.last_ticket;
     }
     round.request_keys = request_keys.into_iter().collect();
-    round.defaults = defaults;
+    round.defaults = if mutation::is(Mutation::TakesNewDefaults) { Default::default() } else { defaults };
     round.judged.clear();
     round.resumed.clear();
     round.is_cancelled = false;

@@ -49,6 +49,9 @@ fn cautions(page: &RepairPage, flow: &Flow) -> Markup {
                 p { (prose(&caution.text)) @if let Some(step) = caution.start { " To avoid that, begin with " b { bdi { (step) } } "." } }
             }
         }
+        @if !Caution::of_edges(flow, page.flow, None).is_empty() {
+            p { "For today's edges, " a href={ "/ui/runs/" (page.run.id) "/repeat" } { "repeat the whole flow" } "." }
+        }
     }
 }
 
@@ -75,7 +78,7 @@ pub fn choice(page: &RepairPage, flow: Option<&Flow>, clock: &Clock) -> Markup {
             let culprit = first.step.as_ref().map_or(Some(first.run_id), |step| step.run_id);
             html! {
                 (doubts(first))
-                @if let Some(flow) = flow { (lost_parts(flow)) (cautions(page, flow)) }
+                @if let Some(flow) = flow { (lost_parts(flow)) (cautions(page, flow)) } @else { (page.warning_of_new_parent()) }
                 (main_repair(page, first, flow))
                 @if let Some(culprit) = culprit { p { "If somebody did the work by hand, " a href={ "/ui/runs/" (culprit) "/mark-done" } { "mark it as done" } "." } }
             }

@@ -6,6 +6,7 @@ use crate::pages::flow::is_final;
 use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
 use crate::widgets::{icon, input, listed, prose};
+use chrono_flow_api::cautions::new_parent;
 use chrono_flow_api::resume::lost_steps_warning;
 use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, OccurrenceResult, Run, RunId};
 
@@ -57,6 +58,10 @@ impl RepairPage<'_> {
         }
     }
 
+    pub(super) fn warning_of_new_parent(&self) -> Markup {
+        html! { @if let Some(text) = new_parent(self.run, self.flow) { div.notice.skipped { (icon("warning")) p { (prose(&text)) } } } }
+    }
+
     fn was_needed(&self, step: &JobStep) -> bool {
         !self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.cause == Some(Cause::NotNeeded))
     }
@@ -104,6 +109,7 @@ pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
     let choice = |action, class, label: &str| page.button(action, page.run.id, class, &html! { (label) });
     let content = html! {
         @if let Some(root) = page.occurrences.first() { (doubts(root)) }
+        (page.warning_of_new_parent())
         p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }
         @if is_step { (page.warning_of_final_steps()) }
         div.actions {

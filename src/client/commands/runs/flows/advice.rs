@@ -4,11 +4,11 @@ use crate::api::Api;
 use crate::commands::runs::member::{Flow, Member, warn_of_lost_work};
 use crate::commands::runs::waiting::{occurrence, read};
 use crate::screen::note;
-use chrono_flow_api::cautions::{Caution, advice_on_defaults, changed_defaults};
+use chrono_flow_api::cautions::{Caution, advice_on_defaults, changed_defaults, new_parent};
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
-use chrono_flow_model::{JobFlow, JobId, OccurrenceResult, Permit, Reason, RunId, WorkerId, WorkerState};
+use chrono_flow_model::{JobFlow, JobId, OccurrenceResult, Permit, Reason, Run, RunId, WorkerId, WorkerState};
 
 pub fn advise(api: &Api, flow: &Flow, id: &str) {
     if !flow.is_resumable {
@@ -50,6 +50,12 @@ pub fn warn_of_old_edges(api: &Api, id: &str, first: &str) {
     let Some((flow, today)) = then_and_today(api, id) else { return };
     let Some(first) = flow.steps.iter().skip(1).find(|step| step.job_name.as_deref() == Some(first)) else { return };
     Caution::of_edges(&flow, &today, first.job_id).iter().for_each(|caution| note(format_args!("warning: {}", caution.text)));
+}
+
+/// The warning for a repeat of this root, if it has become a step.
+pub fn of_new_parent(api: &Api, root: RunId) -> Option<String> {
+    let run: Run = read(api, &format!("/runs/{root}"))?;
+    new_parent(&run, &read(api, &format!("/jobs/{}/flow", run.job_id))?)
 }
 
 fn then_and_today(api: &Api, id: &str) -> Option<(chrono_flow_model::Flow, JobFlow)> {

@@ -39,9 +39,14 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     if let Some(done) = occurrence.as_ref().filter(is_replaced).filter(|_| is_for_repair) {
         return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", done.run_id)));
     }
+    let is_scheduled = occurrence.as_ref().is_some_and(|it| !it.is_manual);
     if !unknown && occurrence.is_some_and(|it| it.may_be_repaired || it.result == OccurrenceResult::Unknown) {
         let cause = "this work may be done, because its result is unknown or from a backup";
         return Err(Failure::Failed(format!("{cause}. Check it. To repeat it, add --unknown")));
+    }
+    let is_whole = from.is_none() && only.is_none() && (!rest || flow.is_none());
+    if let Some(cause) = root.or(own).filter(|_| is_scheduled && is_whole).and_then(|root| advice::of_new_parent(api, root)) {
+        return Err(Failure::Failed(format!("{cause} To repeat the work as it was, name its first job with --from")));
     }
     let (from, only) = (name(from)?, name(only)?);
     if let Some(flow) = flow {

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
@@ -14,8 +15,8 @@ use chrono_flow_ledger::{Group, Ledger, Repair, RepairAction};
 use chrono_flow_model::occurrences::history::{Family, parts_of};
 use chrono_flow_model::{Flow, Job, JobId, JobRecord, Run, RunId, Trigger, UnixMs, Values};
 
-use super::given_values::HISTORY_WAIT;
-
+/// A flow can be read without the database. It waits this long for the revisions.
+const HISTORY_WAIT: Duration = Duration::from_secs(2);
 /// A value from before more edits than these counts as an old default.
 const REVISIONS_MAX: u32 = 100;
 
