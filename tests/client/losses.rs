@@ -151,3 +151,14 @@ fn a_rename_by_pruning_warns_that_the_last_success_is_reset() {
     has(&apply(&shell, "{name: new, command: sync}"), &["`new`: It seems to replace `old`", "its last success is reset"]);
     assert!(!apply(&shell, "{name: other, command: report}").contains("warning"));
 }
+
+#[test]
+fn a_rename_in_a_file_without_pruning_is_warned_of() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    let job = |name: &str, command: &str| format!("- {{name: {name}, schedule: '@daily', command: {command}}}\n");
+    apply(&shell, &job("a/pay", "pay"));
+    let warns = |documents: String| shell.run_with_input(&words("apply --dry-run -f -"), &documents).err.contains("Both do the work");
+    assert!(warns(job("a/wages", "pay")));
+    assert!(!warns(job("a/wages", "other")) && !warns(job("b/wages", "pay")) && !warns(job("a/pay", "pay") + &job("a/wages", "pay")));
+}

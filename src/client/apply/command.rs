@@ -27,7 +27,7 @@ use super::existing::{add_effects, compare, default_time_zone, look_up, policies
 use super::files;
 use super::send::{self, Hear};
 use super::summary::Summary;
-use super::timers;
+use super::{timers, twins};
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     // The line of progress would overwrite what the user types.
@@ -44,6 +44,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let recognised = release_2::recognise(&mut documents.read, &there);
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
     let mut warnings = review::warnings::all(&documents, &plan, &timers::with_hooks(api, &plan.steps, &there), recognised, screen.now);
+    warnings.extend(twins::warnings(api, &plan));
     warnings.splice(..0, spare_shared(&mut plan.steps, &documents.read, rights(&who)));
     warnings.splice(..0, broken_targets(api, &plan.steps));
     let policies = policies(api, &plan.steps);

@@ -3,6 +3,7 @@
 //! - `command`, `check` and `export` are the commands.
 //! - `files` reads the documents, and `existing` the objects on the server. `send` sends the steps.
 //! - `summary` counts the results, and `report` limits the messages. `timers` finds the steps that need `--force`.
+//! - `twins` finds the new jobs that would run beside an old copy.
 //!
 //! Objects are deleted only if every file was read, and every document was valid and applied. Otherwise, an object could be deleted because
 //! its document is invalid.
@@ -16,6 +17,7 @@ mod report;
 mod send;
 mod summary;
 mod timers;
+mod twins;
 
 pub use check::{check, schema};
 pub use command::apply;
