@@ -176,7 +176,7 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
 
 /// The plan has shown the other warnings.
 fn warn_of_job(name: &str, warnings: &Warnings) {
-    let of_server = [Code::MovedRunLost, Code::UnknownSecret, Code::ValueDropped, Code::DefaultChanged];
+    let of_server = [Code::MovedRunLost, Code::UnknownSecret, Code::ValueDropped, Code::DefaultChanged, Code::RunDropped];
     let is_of_workers = |it: &Warning| it.is(Code::BackEndHides) || it.is(Code::RunsNowhere) && it.field.as_deref() == Some("container");
     for warning in warnings.details.iter().filter(|it| of_server.iter().any(|code| it.is(*code)) || is_of_workers(it)) {
         note(format_args!("warning: job `{name}`: {warning}"));

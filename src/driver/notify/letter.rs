@@ -174,7 +174,9 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         let mut steps = ledger.later_steps(ledger.root_of(run.job_id)).into_iter().filter_map(|step| ledger.job(step));
         let may_undo = steps.any(|step| step.spec.after.iter().any(|edge| matches!(edge.on, On::Failure | On::FlowFailure | On::FlowEnd)));
         let whole = if may_undo { " After a final step or a roll-back, a repeat also runs the steps that have succeeded." } else { "" };
-        return Some(format!("{whole} To run them again, except those that may have run: chrono-flow timer repeat {root}"));
+        return Some(format!(
+            "{whole} Those that may have run need a check, and --unknown. To run the others again: chrono-flow timer repeat {root}"
+        ));
     }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());

@@ -30,6 +30,7 @@ pub enum Code {
     TodayChanged,
     ValueDropped,
     DefaultChanged,
+    RunDropped,
     NotifyLost,
     MovedRunLost,
     MovedRunWaits,

@@ -299,3 +299,34 @@ fn a_page_that_was_opened_before_a_repair_repeats_nothing() {
         assert_eq!(send(&fresh), 409, "a form that is sent again");
     }
 }
+
+#[test]
+fn each_kind_of_pause_names_the_waiting_run_that_it_drops() {
+    const WARNING: &str = "The pause drops the waiting run of";
+    let site = Site::new("{lock: db}\n{name: holder, locks: [db]}\n{name: a/pay, locks: [db]}");
+    site.set("holder", "hold");
+    site.run("holder");
+    site.wait_starts("holder", 1);
+    let origin = format!("http://{}", site.server.address());
+    let headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Origin", &origin)];
+    let mut dropped = Vec::new();
+    for (pause, resume) in [("job pause a/pay", "job resume a/pay"), ("folder pause a", "folder resume a")] {
+        let due = site.fire("a/pay");
+        site.waits_for("a/pay", "db");
+        let form = format!("do=pause&job={}", site.job("a/pay")["id"]);
+        assert_has(site.admin.0.form("/ui/do", &headers, &form).text, WARNING);
+        let said = site.client().ok(&format!("{pause} 2>&1"));
+        site.ends("a/pay", due, "excused paused");
+        [WARNING, &format!("run repeat {}", site.run_id("a/pay", due))].into_iter().for_each(|part| assert_has(&said, part));
+        site.client().ok(resume);
+        dropped.push(due);
+    }
+
+    // A manual run outlasts a pause.
+    let manual = site.run("a/pay");
+    assert!(!site.client().ok("job pause a/pay 2>&1").contains("drops"));
+    site.clear("holder", "hold");
+    site.ends("a/pay", manual, "done");
+    dropped.iter().for_each(|due| drop(repair(&site, "repeat", &site.run_id("a/pay", *due))));
+    assert_eq!(site.done("a/pay")[1..], dropped);
+}

@@ -29,7 +29,7 @@ fn away(id: &WorkerId) -> Trouble {
         .about(id)
         .means(
             "The state of its runs is unknown. Jobs without overlap wait for them, and they keep their locks and \
-             their places in `runs_max`. Other jobs run on other workers.",
+             their places in `runs_max`. Other jobs run on other workers, if any can take them.",
         )
         .advise_command(
             "Start it again, with its data directory. If its machine is gone for good",

@@ -26,7 +26,7 @@ use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{Cause, Code, Job, JobId, Misfit, Revision, UnixMs, Warning, WhenClosed, limits};
 use chrono_flow_store::{JobFilter, RunFilter};
 
-use super::sorting;
+use super::{pauses, sorting};
 
 pub(super) const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
 /// How often a patch is retried if somebody else changes the job at the same time.
@@ -69,7 +69,7 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let spec = job_json::parse(&object, None, context.reading())?;
     let created = context.engine.change(JobChange::Create(spec), context.caller.requester(request.key()?)).await?;
-    answer_changed(&context, created, None).await
+    answer_changed(&context, created, None, None).await
 }
 
 /// `GET /jobs/{id}`
@@ -115,8 +115,9 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
     check_container(&object, Some(&current))?;
     let expected = expected(tags.as_ref(), &object, &current);
+    let dropped = pauses::of_edit(&context, Some(&current), &spec).await;
     let changed = context.engine.change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester).await?;
-    answer_changed(&context, changed, Some(&current)).await
+    answer_changed(&context, changed, Some(&current), dropped).await
 }
 
 /// `PATCH /jobs/{id}`
@@ -125,6 +126,11 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let patch = request.patch().await?;
     let (turn, mut tried) = (context.patches.take(id).await, 0);
     let old = context.engine.job(id);
+    let may_pause = ["is_enabled", "name"].iter().any(|field| patch.contains_key(*field));
+    let dropped = match old.as_ref().filter(|_| may_pause).map(|old| job_json::parse_patch(patch.clone(), old, context.reading())) {
+        Some(Ok(new)) => pauses::of_edit(&context, old.as_ref(), &new).await,
+        _ => None,
+    };
     for attempt in 1..=PATCH_NAMES_MAX {
         let mut requester = context.caller.requester(request.key()?);
         // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
@@ -164,7 +170,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             Err(EngineError::Stale { .. }) => {}
             outcome => {
                 drop(turn);
-                return answer_changed(&context, outcome?, old.as_ref()).await;
+                return answer_changed(&context, outcome?, old.as_ref(), dropped).await;
             }
         }
     }
@@ -189,12 +195,13 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
         let created = context.engine.change(JobChange::Create(spec), requester).await;
         return match created {
             Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
-            outcome => answer_changed(&context, outcome?, None).await,
+            outcome => answer_changed(&context, outcome?, None, None).await,
         };
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
+    let dropped = pauses::of_edit(&context, current.as_ref(), &spec).await;
     let changed = context.engine.change_or_force(JobChange::PutByName { expected, spec }, is_forced(&request)?, requester).await?;
-    answer_changed(&context, changed, current.as_ref()).await
+    answer_changed(&context, changed, current.as_ref(), dropped).await
 }
 
 /// `DELETE /jobs/{id}`
@@ -245,7 +252,8 @@ fn is_forced(request: &Request) -> Result<bool, Problem> {
     Ok(request.query.boolean("force")? == Some(true))
 }
 
-async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>) -> Answer {
+/// `dropped` is the warning of a pause.
+async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>, dropped: Option<Warning>) -> Answer {
     // The job may have been deleted in the meantime.
     let job = changed.job.ok_or_else(Problem::no_such_job)?;
     // A new job has no runs, so the database is not asked.
@@ -254,7 +262,7 @@ async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>) 
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
-    warnings.extend(lookup::warnings::of_job(context, &job, old));
+    warnings.extend(lookup::warnings::of_job(context, &job, old).into_iter().chain(dropped));
     warnings.extend(context.engine.hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")

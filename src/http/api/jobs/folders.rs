@@ -1,6 +1,5 @@
 //! `/folders`: the number of jobs in each folder, its pause and its policy. `/policies`: their use.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -20,8 +19,7 @@ use chrono_flow_api::views::jobs::{FolderChanged, FolderListed};
 use chrono_flow_engine::api::Requester;
 use chrono_flow_engine::query::policies::job_in;
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::{Folder, FolderInfo, Misfit, Policy, Run, RunState, limits};
-use chrono_flow_store::{RunFilter, RunSelection};
+use chrono_flow_model::{Folder, FolderInfo, Misfit, Policy};
 
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -92,7 +90,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
 }
 
 async fn change(context: &Context, path: String, folder: Folder, policy: Option<Policy>, requester: Requester) -> Answer {
-    let mut warnings = if folder.pause.is_some() { pause_warnings(context, &path).await } else { Vec::new() };
+    let mut warnings = if folder.pause.is_some() { super::pauses::of_folder(context, &path).await } else { Vec::new() };
     let has_policy = policy.is_some();
     save(context, &path, folder, policy, requester).await?;
     if has_policy {
@@ -116,35 +114,6 @@ pub async fn save(context: &Context, path: &str, folder: Folder, policy: Option<
         engine.set_folder(path.to_owned(), folder, Requester { key, ..requester.clone() }).await?;
     }
     Ok(engine.set_policy(path.to_owned(), policy, requester).await?)
-}
-
-/// Names the work that a pause of this folder would drop, and that no later fire makes up for.
-pub async fn pause_warnings(context: &Context, path: &str) -> Vec<String> {
-    let live = async |states| {
-        let selection = RunSelection { folder: Some(path.to_owned()), ..RunSelection::of(RunFilter { states, ..RunFilter::default() }) };
-        context.engine.scan_live(&selection, None, limits::PAGE_ROWS_MAX as usize).await.runs
-    };
-    let waiting = live(vec![RunState::Queued, RunState::Staged]).await;
-    let warning = |run: &Run| {
-        let spec = context.engine.job(run.job_id)?.spec;
-        let is_dropped = spec.at == Some(run.moved_from.unwrap_or(run.scheduled_at)) && context.engine.paused_by(&spec.name).is_none();
-        is_dropped.then(|| format!("The pause drops the only run of `{}`. To run it later: chrono-flow run repeat {}", spec.name, run.id))
-    };
-    let mut warnings = Vec::from_iter(waiting.iter().filter(|run| !run.is_part()).filter_map(warning));
-
-    // The steps of a timer wait for the end of a pause.
-    let has_later_steps = |run: &Run| run.key.is_none() && run.flow.as_ref().is_some_and(|place| place.step + 1 < place.steps);
-    let running = live(vec![RunState::Running]).await;
-    let cut = running.iter().filter(|run| has_later_steps(run) && context.engine.paused_by(&run.job_name).is_none());
-    let one_for_each_flow = BTreeMap::from_iter(cut.filter_map(|run| Some((run.flow.as_ref()?.id, run))));
-    warnings.extend(one_for_each_flow.into_values().map(|run| {
-        format!(
-            "The flow of `{}` is under way. Its steps in this folder are skipped if their turn comes during the pause. To run them \
-             later: chrono-flow run repeat {} --rest",
-            run.job_name, run.id
-        )
-    }));
-    warnings
 }
 
 pub fn checked(context: &Context, fields: Map<String, Value>) -> Result<FolderSettings, Problem> {

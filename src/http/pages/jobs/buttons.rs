@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, json};
 
-use crate::api::jobs::folders;
+use crate::api::jobs::{folders, pauses};
 use crate::api::lookup::{self, history};
 use crate::context::Context;
 use crate::message::form::Form;
@@ -41,7 +41,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
     match (one("do").unwrap_or_default(), folder) {
         ("pause", Some(path)) => {
             let pause = pause(&context, one("reason"), one("until"), one("zone"))?;
-            let warnings = folders::pause_warnings(&context, path).await;
+            let warnings = pauses::of_folder(&context, path).await;
             if !warnings.is_empty() && one("sure").is_none() {
                 return confirm::pause(&visit, form, &warnings);
             }
@@ -79,8 +79,12 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
             {
                 return Ok(reply::redirect(&format!("/ui/jobs/{id}/run")));
             }
-            if (jobs.len() > 1 || action == "delete") && one("sure").is_none() {
-                return confirm::ask(&visit, action, &jobs, back, false);
+            let mut dropped = Vec::new();
+            for job in jobs.iter().filter(|_| action == "pause" && one("sure").is_none()) {
+                dropped.extend(pauses::of_job(&context, *job).await);
+            }
+            if (jobs.len() > 1 || action == "delete" || !dropped.is_empty()) && one("sure").is_none() {
+                return confirm::ask(&visit, action, &jobs, back, false, &dropped);
             }
             return act_on_all(&context, &visit, &jobs, form).await;
         }
@@ -153,7 +157,7 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: 
     // The question did not know of these children or timers: they are new, or in another folder.
     if !failed.is_empty() && failed.iter().all(|(_, problem)| matches!(problem.code, "has_children" | "has_timers")) && action == "delete" {
         let are_parents = failed.iter().any(|(_, problem)| problem.code == "has_children");
-        return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, are_parents);
+        return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, are_parents, &[]);
     }
     // The page of a single run says if it is skipped or waits.
     if let ([_], [run]) = (jobs, started.as_slice()) {

@@ -11,7 +11,7 @@ use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::runs::ending;
-use chrono_flow_model::{JobId, Run, RunState};
+use chrono_flow_model::{JobId, Run, RunState, Warning};
 use chrono_flow_ui::{self as ui, Question};
 
 /// How many names a confirmation lists.
@@ -24,11 +24,11 @@ const ORPHANED: &str = "They stay, but no longer run by themselves until you cha
 /// `GET /ui/jobs/{id}/delete`
 pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
     let id = lookup::load(&context, request.job_id()?).await?.0.id;
-    ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"), false)
+    ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"), false, &[])
 }
 
 /// Asks for confirmation, with the number of affected jobs. `are_parents`: their deletion was just refused because of their children.
-pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_parents: bool) -> Answer {
+pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_parents: bool, warnings: &[Warning]) -> Answer {
     let has_parameters = |id: &JobId| visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty());
     let (verb, text) = match (action, ids.len()) {
         ("run", _) if ids.iter().any(has_parameters) => {
@@ -69,6 +69,7 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
     }
     let deleted = ids.iter().filter(|_| action == "delete").filter_map(|id| visit.job(*id));
     warning.extend(deleted.flat_map(|job| visit.context.engine.edit_warnings(&job, None)).take(NAMES_SHOWN).map(|it| format!(" {it}")));
+    warning.extend(warnings.iter().take(NAMES_SHOWN).map(|it| format!(" {} {}", it.text, it.remedy)));
     let anyway = if warning.is_empty() { "" } else { " anyway" };
     let question = Question {
         title: &format!("{verb} {what}?"),
@@ -88,7 +89,7 @@ pub fn pause(visit: &Visit, form: &Form, warnings: &[String]) -> Answer {
     let sent = ["do", "folder", "reason", "until", "zone"].map(|name| (name, form.get(name).unwrap_or_default().to_owned()));
     let question = Question {
         title: "Pause the folder?",
-        text: &warnings.join(". "),
+        text: &warnings.join(" "),
         names: &[],
         action: "/ui/do",
         fields: &[&sent[..], &[("sure", "yes".to_owned()), (ui::BACK, form.back.clone())]].concat(),
