@@ -238,6 +238,23 @@ fn a_recovery_is_never_reported_before_its_failure() {
 }
 
 #[test]
+fn the_last_folder_message_about_a_job_has_its_newest_state() {
+    let mut world = world();
+    world.apply(vec![Command::Raise { level: 7 }]);
+    put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });
+    let id = world.create(job("f/a", Notify::default()), BAD);
+    for (habit, until) in [(BAD, 15_000), (GOOD, 25_000), (BAD, 35_000), (GOOD, 45_000)] {
+        world.habits.insert(id, habit);
+        world.run_to(DAY + until);
+    }
+    // Other jobs still join.
+    world.create(job("f/b", Notify::default()), BAD);
+    world.run_to(DAY + 55_000);
+    let told = Vec::from_iter(told(&world.ledger).into_iter().map(|(event, count, _)| (event, count)));
+    assert_eq!(told, [(Event::Failure, 1), (Event::Recovery, 1), (Event::Failure, 2), (Event::Recovery, 1)]);
+}
+
+#[test]
 fn a_folder_message_is_sealed_before_sending_and_delays_the_next_one() {
     let mut world = world();
     put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });

@@ -273,9 +273,24 @@ impl Ledger {
         } else if self.is_full(target) {
             Some(self.count_beyond_limit(target, at, event, run))
         } else if let Some(folder) = folder {
+            self.keep_order(target, event, folder, run.0.job_id);
             Some(self.collect(target, at, event, folder, run))
         } else {
             Some(self.add(target.into(), at, alone(run), false))
+        }
+    }
+
+    /// Lets the open message collect no more if a later one says the opposite about this job. That would otherwise be the last word.
+    fn keep_order(&mut self, target: &str, event: Event, folder: &str, job: JobId) {
+        let key = (target.into(), event, folder.into());
+        let Some(open) = self.notifications.open.get(&key).filter(|_| self.level() >= OCCURRENCES) else { return };
+        let says_opposite = |message: &Message| {
+            let About::Jobs { event: other, folder: Some(own), runs, .. } = &message.about else { return false };
+            let is_opposite = (*other == Event::Recovery) != (event == Event::Recovery);
+            is_opposite && **own == *folder && *message.target == *target && runs.iter().any(|(run, _)| run.job_id == job)
+        };
+        if self.notifications.messages.range(*open..).any(|(_, message)| says_opposite(message)) {
+            self.notifications.open.remove(&key);
         }
     }
 
