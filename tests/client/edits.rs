@@ -24,12 +24,16 @@ impl Around for Alone {
 
 /// The warning for an edit on a Wednesday at noon.
 fn at_noon(old: &str, name: &str, new: &str, hours_since_edit: i64) -> String {
+    at_noon_if(true, old, name, new, hours_since_edit)
+}
+
+fn at_noon_if(is_enabled: bool, old: &str, name: &str, new: &str, hours_since_edit: i64) -> String {
     let now: UnixMs = serde_json::from_value(json!("2027-03-17T12:00:00Z")).unwrap();
     let updated_at = now - hours_since_edit * 3_600_000;
-    let spec = JobSpec::new("a", old, "x");
+    let spec = JobSpec { is_enabled, ..JobSpec::new("a", old, "x") };
     let old = Job { id: JobId(1), revision: 2, created_at: UnixMs(0), updated_at, effective_from: updated_at, spec };
     let (schedule, zone) = new.split_once(" in ").unwrap_or((new, "UTC"));
-    let new = JobSpec { time_zone: zone.into(), ..JobSpec::new(name, schedule, "x") };
+    let new = JobSpec { time_zone: zone.into(), is_enabled, ..JobSpec::new(name, schedule, "x") };
     today_changed(&old, &new, &Alone, now).map(|warning| warning.to_string()).unwrap_or_default()
 }
 
@@ -51,6 +55,30 @@ fn a_new_time_names_the_day_the_week_or_the_month_whose_run_it_doubles_or_drops(
     // An earlier edit of today hides nothing.
     has(&at_noon("0 6 * * *", "a", "0 18 * * *", 1), &["may run twice today"]);
     has(&at_noon("0 18 * * *", "a", "0 6 * * *", 1), &["may not run today"]);
+}
+
+#[test]
+fn a_pause_around_an_edit_hides_no_warning() {
+    has(&at_noon_if(false, "0 6 * * *", "a", "0 18 * * *", 1), &["may run twice today"]);
+    has(&at_noon_if(false, "0 18 * * *", "a", "0 6 * * *", 1), &["not run today"]);
+    assert_eq!(at_noon_if(false, "0 6 * * *", "a", "0 18 * * *", 7), "", "the pause has skipped the first run");
+}
+
+#[test]
+fn whoever_moves_a_skipped_run_is_told() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let job = |schedule: &str| json!({"name": "pay", "command": "x", "schedule": schedule});
+    apply(&admin, "", job("0 22 29 2 *"));
+    admin.shell.ok(&words("job skip pay"));
+    assert!(!apply(&admin, "", job("0 21,22 29 2 *")).contains("[skip_lost]"));
+    for flags in [" --dry-run", ""] {
+        has(&apply(&admin, flags, job("30 22 29 2 *")), &["T22:00:00Z", "[skip_lost]"]);
+    }
+    has(&admin.get("/ui/jobs/1").text, &["no longer due then"]);
+    has(&admin.shell.run(&["job", "edit", "pay", "--schedule", "40 22 29 2 *"]).err, &["[skip_lost]"]);
+    admin.shell.ok(&words("job skip pay --undo"));
+    assert_eq!(rename(&admin, "pay", "wages"), "");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::views::fields::field;
+use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::hooks::HookInfo;
@@ -274,10 +274,12 @@ fn merge_patch(old: &Value, new: &Value) -> Value {
 }
 
 impl Step {
-    pub fn changes_parameters(&self) -> bool {
-        self.kind.is_job()
-            && self.action == Action::Change
-            && self.changes.iter().any(|it| it.path.starts_with(field!(JobSpec, parameters)))
+    /// Whether it can harm open runs or skips, which only the server knows.
+    pub fn changes_parameters_or_times(&self) -> bool {
+        let changes_parameters = self.changes.iter().any(|it| it.path.starts_with(field!(JobSpec, parameters)));
+        let times = fields!(JobSpec, schedule, time_zone, at, after, business_days, calendar, when_closed);
+        let changes_times = self.changes.iter().any(|it| times.iter().any(|field| it.path.starts_with(field)));
+        self.kind.is_job() && self.action == Action::Change && (changes_parameters || changes_times)
     }
 
     /// The rank of a change that only prepares a deletion.

@@ -84,6 +84,19 @@ pub fn of_moves(job: &Job, agenda: &Agenda, old: Option<&Agenda>, now: UnixMs) -
     first_lost.into_iter().chain(first_waiting).filter(|warning| !warning.is_among(&spec.ignore_warnings)).collect()
 }
 
+/// A skip names a time, so it misses a run to which an edit has given another one.
+pub fn skip_lost(job: &Job, agenda: &Agenda, now: UnixMs) -> Option<Warning> {
+    let next_run = |after: UnixMs| agenda.clone().without_skips().runs(now, after).next().map(|due| due.at);
+    let is_fire = |at: UnixMs| agenda.fires().next_after(at - 1) == Some(at);
+    let mut coming = agenda.marks().skips.range(now.max(job.effective_from) + 1..).map(|(_, skip)| skip);
+    let lost = coming.find(|skip| !skip.instants().any(is_fire) && next_run(skip.at - 1) != Some(skip.at))?;
+    let day = LocalClock::of(&job.spec).date(lost.at);
+    let (name, at) = (operand(&job.spec.name), lost.at);
+    let text = format!("`{}` has skipped the run of {at}, but the job is no longer due then. Its other runs on {day} start.", lost.author);
+    let remedy = format!("Skip the new time, if there is one. Then take the old skip back: `chrono-flow job skip --undo {name} {at}`.");
+    Some(Code::SkipLost.warn(text, remedy).at("schedule")).filter(|warning| !warning.is_among(&job.spec.ignore_warnings))
+}
+
 #[derive(Clone, Copy)]
 enum Period {
     Day,
@@ -125,9 +138,11 @@ impl Period {
 pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs) -> Option<Warning> {
     let ignores = |warning: &Warning| warning.is_among(&new.ignore_warnings);
     let (name, is_step) = (operand(&new.name), !new.after.is_empty());
+    // A careful user pauses a job for an edit, so a pause hides no warning.
+    let paused_since = (!old.spec.is_enabled).then_some(old.updated_at);
     // A step runs at the times of its root.
     let timed = |spec: &JobSpec| match spec.after.first() {
-        Some(parent) => root(&parent.job, around).map(|root| Job { id: root.id, spec: root.spec, ..*old }).filter(|_| spec.is_enabled),
+        Some(parent) => root(&parent.job, around).map(|root| Job { id: root.id, spec: root.spec, ..*old }),
         None => Some(Job { spec: spec.clone(), ..*old }),
     };
     let is_moved = is_step || !old.spec.after.is_empty();
@@ -138,7 +153,7 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
     let new = &edited.spec;
     let keeps_times =
         old.spec.schedule == new.schedule && old.spec.time_zone == new.time_zone && old.spec.business_days == new.business_days;
-    if keeps_times && old.spec.name == new.name || !old.spec.is_enabled || !new.is_enabled {
+    if keeps_times && old.spec.name == new.name {
         return None;
     }
     // The two zones can have different dates.
@@ -146,6 +161,9 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
     let mut periods = [Period::Day, Period::Week, Period::Month].into_iter().flat_map(|period| clocks.map(|it| (period, it.date(now))));
     let (period, before, after) = periods.find_map(|(period, date)| {
         let before = period.only_run(date, old, around, now).filter(|before| *before > old.created_at)?;
+        if before <= now && paused_since.is_some_and(|since| since < before) {
+            return None;
+        }
         let after = period.only_run(date, &edited, around, now).filter(|after| (*after > now) != (before > now))?;
         Some((period.in_words(), before, after))
     })?;
@@ -153,7 +171,7 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
     let [old_time, new_time] =
         [(clocks[0], before), (clocks[1], after)].map(|(clock, at)| format!("{} at {}", clock.date(at), clock.time(at)));
     // An earlier revision may have had other times.
-    let is_sure = old.updated_at < before.min(after) || old.updated_at == old.created_at;
+    let is_sure = (old.updated_at < before.min(after) || old.updated_at == old.created_at) && (new.is_enabled || after <= now);
     let cause = match () {
         () if is_moved => " A step runs at the times of its root.",
         () if keeps_times => " `H` depends on the name.",

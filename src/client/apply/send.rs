@@ -72,7 +72,7 @@ pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
 /// The warnings that the server would add to these steps. It tells none if it is older, or if the caller may only read.
 pub fn foreseen_warnings(api: &Api, steps: &[Step]) -> Vec<(Place, Warning)> {
     let matters = |job: JobSpec| job.container.is_some() || !secrets::named_by(&job).is_empty();
-    let steps = Vec::from_iter(steps.iter().filter(|step| step.changes_parameters() || step.job().is_some_and(matters)));
+    let steps = Vec::from_iter(steps.iter().filter(|step| step.changes_parameters_or_times() || step.job().is_some_and(matters)));
     let mut rest = &steps[..];
     let mut found = Vec::new();
     while !rest.is_empty() {
@@ -176,7 +176,7 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
 
 /// The plan has shown the other warnings.
 fn warn_of_job(name: &str, warnings: &Warnings) {
-    let of_server = [Code::MovedRunLost, Code::UnknownSecret, Code::ValueDropped, Code::DefaultChanged, Code::RunDropped];
+    let of_server = [Code::MovedRunLost, Code::UnknownSecret, Code::ValueDropped, Code::DefaultChanged, Code::RunDropped, Code::SkipLost];
     let is_of_workers = |it: &Warning| it.is(Code::BackEndHides) || it.is(Code::RunsNowhere) && it.field.as_deref() == Some("container");
     for warning in warnings.details.iter().filter(|it| of_server.iter().any(|code| it.is(*code)) || is_of_workers(it)) {
         note(format_args!("warning: job `{name}`: {warning}"));

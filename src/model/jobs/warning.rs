@@ -31,6 +31,7 @@ pub enum Code {
     ValueDropped,
     DefaultChanged,
     RunDropped,
+    SkipLost,
     NotifyLost,
     MovedRunLost,
     MovedRunWaits,

@@ -31,6 +31,7 @@ pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
     let mut found = warnings::of_job(job, &Seen(context), context.now_to_show());
     let counts_from = context.now_to_show().max(job.effective_from);
     found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), counts_from)));
+    found.extend((job.revision > 1 || old.is_some()).then(|| skip_lost(context, job)).flatten());
     found.extend(old.into_iter().flat_map(|old| context.engine.edit_warnings(old, Some(&job.spec))));
     found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
     found.extend(context.engine.container_warning(&job.spec));
@@ -42,9 +43,14 @@ pub fn of_workers(context: &Context, job: &JobSpec) -> Vec<Warning> {
     warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.container_warning(job)).collect()
 }
 
-/// Those about the open runs of the job that this one would replace.
+/// Those about the open runs and the skips of the job that this one would replace.
 pub fn of_replacing(context: &Context, job: &JobSpec) -> Vec<Warning> {
-    context.engine.job_named(&job.name).map(|old| context.engine.edit_warnings(&old, Some(job))).unwrap_or_default()
+    let Some(old) = context.engine.job_named(&job.name) else { return Vec::new() };
+    context.engine.edit_warnings(&old, Some(job)).into_iter().chain(skip_lost(context, &Job { spec: job.clone(), ..old })).collect()
+}
+
+fn skip_lost(context: &Context, job: &Job) -> Option<Warning> {
+    warnings::times::skip_lost(job, &context.engine.agenda(job, None)?, context.now_to_show())
 }
 
 pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {

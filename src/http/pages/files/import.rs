@@ -94,7 +94,7 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
     for (step, row) in preview.steps.iter().zip(&mut preview.rows) {
         let job = ["env", "http", "container"].iter().any(|field| step.fields.contains_key(*field)).then(|| step.job()).flatten();
         row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_workers(context, job)).map(|warning| warning.to_string()));
-        let edited = step.changes_parameters().then(|| step.job()).flatten();
+        let edited = step.changes_parameters_or_times().then(|| step.job()).flatten();
         row.notes.extend(edited.iter().flat_map(|job| lookup::warnings::of_replacing(context, job)).map(|warning| warning.to_string()));
         if step.kind.key == CALENDAR && step.action == Action::Change {
             let found = apply::set_calendar(context, step, true).await?;
