@@ -93,6 +93,7 @@ summaries! {
         is_partial: bool,
         is_repaired: bool,
         may_be_repaired: bool,
+        redone_by: Option<RunId>,
         parameters: BTreeMap<String, String>,
         started_at: Option<UnixMs>,
         finished_at: Option<UnixMs>,

@@ -3,7 +3,7 @@
 use chrono_flow_api::cautions::{Caution, advice_on_defaults, new_parent};
 use chrono_flow_api::resume::{Obstacle, half_done, has_lost_parts, lost_steps_warning, parts_done};
 use chrono_flow_api::views::runs::Explanation;
-use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
+use chrono_flow_model::occurrences::occurrence::{MAY_BE_REPAIRED, redone_warning};
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
 
@@ -43,6 +43,7 @@ fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verd
     let broken = counting.or(facts.flow.as_ref()).filter(|_| can_repair);
     let steps = Vec::from_iter(broken.iter().flat_map(|flow| &flow.steps).filter_map(|step| Some((step.job_name.as_deref()?, step))));
     explanation.advice.extend(facts.occurrences.first().filter(|_| can_repair).and_then(lost_steps_warning));
+    explanation.advice.extend(facts.occurrences.first().and_then(|root| root.redone_by).map(redone_warning));
     for (name, _) in steps.iter().filter(|(_, step)| has_lost_parts(step)) {
         explanation
             .advice

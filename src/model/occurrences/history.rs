@@ -343,6 +343,7 @@ impl<'a> Line<'a> {
             is_manual: false,
             is_partial: false,
             may_be_repaired: false,
+            redone_by: None,
             is_repaired: own().any(|run| is_repair(run)),
             // A mark gets no values, but the try before it had them.
             parameters: own()

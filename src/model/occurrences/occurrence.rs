@@ -45,6 +45,8 @@ pub struct Occurrence {
     pub is_repaired: bool,
     /// Whether it was not done at the backup from which this server was restored. The original may have repaired it since.
     pub may_be_repaired: bool,
+    /// A later manual run, or timer with this key, that has succeeded with the same parameters. It may have done this work. Lists have null.
+    pub redone_by: Option<RunId>,
     /// The parameters of the run that counts.
     pub parameters: BTreeMap<String, String>,
     /// When its first command started. After a repair: the first command of that.
@@ -128,6 +130,11 @@ impl TimerName {
 /// The words for [`Occurrence::may_be_repaired`].
 pub const MAY_BE_REPAIRED: &str = "This result is from a backup. Check whether the original has repaired it since.";
 
+/// The words for [`Occurrence::redone_by`].
+pub fn redone_warning(run: RunId) -> String {
+    format!("Run {run} has succeeded since, with the same parameters. If it has done this work, use `run mark-done`.")
+}
+
 impl Occurrence {
     pub fn verdict(&self) -> Verdict {
         Verdict { result: self.result, cause: self.cause, step: self.step.as_ref().map_or(0, |step| step.number) }
@@ -135,7 +142,7 @@ impl Occurrence {
 
     /// Whether a repeat could do the work a second time, although this does not show as done.
     pub fn may_be_done(&self) -> bool {
-        self.may_be_repaired || self.result == OccurrenceResult::Unknown
+        self.may_be_repaired || self.redone_by.is_some() || self.result == OccurrenceResult::Unknown
     }
 
     /// The names of its own job and of its later steps, if their runs were lost. Their commands may have done the work.
@@ -149,6 +156,7 @@ impl Occurrence {
     pub fn hide_step(&mut self) {
         if let Some(step) = &mut self.step {
             *step = CauseStep { number: step.number, job_id: None, job_name: None, run_id: None };
+            self.redone_by = None;
             self.text = self.verdict().sentence(None);
             self.text.extend(self.may_be_repaired.then(|| format!(" {MAY_BE_REPAIRED}")));
         }

@@ -17,6 +17,7 @@ mod marks;
 mod needs;
 mod parameters;
 mod promises;
+mod redone;
 mod repairs;
 mod restarts;
 mod restored_repairs;

@@ -79,7 +79,8 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     }
     let due = times::local(run.scheduled_at, &screen.zone);
     let remedy = if may_repair { format!("chrono-flow run repeat {id}") } else { "ask somebody with the role `operator`".to_owned() };
-    note(format_args!("note: the new run is due now. To keep the due time {due}: {remedy}"));
+    let key = if run.key.is_some() { " and the key" } else { "" };
+    note(format_args!("note: the new run is due now. To keep the due time {due}{key}: {remedy}"));
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 

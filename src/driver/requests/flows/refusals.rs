@@ -116,7 +116,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
             let (days, size) = (limits::FLOW_KEPT_MS / 86_400_000, limits::KEPT_FLOWS_BYTES_MAX >> 20);
             let cause =
                 format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB and a reserve, and not in backups");
-            FlowError::new("not_resumable", cause, "To run the same time again: chrono-flow run repeat RUN")
+            FlowError::new("not_resumable", cause, "To run the same time again: chrono-flow run repeat RUN. With --rest, only what is left")
         }
         Unfit::StillOpen => FlowError::new("flow_open", "the flow is still running", "Wait for its end, or cancel it"),
         Unfit::OccurrenceOpen => FlowError::new(

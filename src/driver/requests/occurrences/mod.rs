@@ -10,6 +10,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::occurrences::reader::{Reader, flow_of};
+use crate::occurrences::redone::Redone;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, OccurrenceQuery, OccurrencesApi, RepairPlan, Requester};
 use chrono_flow_engine::query::occurrences::live::Today;
@@ -40,7 +41,13 @@ impl OccurrencesApi for EngineHandle {
 
     async fn occurrences_with(&self, run: RunId) -> Result<Vec<Occurrence>, EngineError> {
         self.inner.catch_up().await;
-        Ok(Reader::lenient(&self.inner).family_with(run).await?.occurrences)
+        let mut reader = Reader::lenient(&self.inner);
+        let mut all = reader.family_with(run).await?.occurrences;
+        if let Some(later) = Redone::default().find(&mut reader, &all).await? {
+            let jobs = [Some(all[0].job_id), all[0].step.as_ref().and_then(|step| step.job_id)];
+            all.iter_mut().filter(|it| jobs.contains(&Some(it.job_id))).for_each(|it| it.redone_by = Some(later));
+        }
+        Ok(all)
     }
 
     async fn last_occurrences(&self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {

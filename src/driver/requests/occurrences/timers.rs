@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::occurrences::reader::Reader;
+use crate::occurrences::redone::Redone;
 use crate::requests::flows::refusals::{Subject, names, refusal};
 use crate::requests::old_defaults;
 use crate::state::shared::{EngineHandle, EngineState};
@@ -11,6 +12,7 @@ use chrono_flow_engine::query::occurrences::repair::{Objection, Planner, RepairP
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair, Request};
 use chrono_flow_model::occurrences::history::{Family, parts_of};
+use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, RepeatedTimers};
 use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
@@ -86,6 +88,7 @@ pub(super) async fn repeat(
     }
 
     let mut answer = RepeatedTimers { next: cursor.as_ref().map(Cursor::text), ..RepeatedTimers::default() };
+    let mut redone = Redone::default();
     for families in undone.chunks(REPAIRS_PER_ENTRY_MAX) {
         let mut planned = Vec::new();
         for family in families {
@@ -94,6 +97,9 @@ pub(super) async fn repeat(
                 planned.push((own, Err(FlowError::new("is_step", IS_STEP, "").into())));
             } else if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
+            } else if !takes_unknown && let Some(later) = redone.find(&mut reader, &family.occurrences).await? {
+                let cause = format!("{} If not, add --unknown", redone_warning(later));
+                planned.push((own, Err(FlowError::new("history_unknown", cause, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now, requester, &mut answer.old_defaults).await));
             }

@@ -8,7 +8,7 @@ use crate::sent::BACK;
 use crate::time::Clock;
 use crate::widgets::{icon, listed, mark, plural, prose};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
-use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
+use chrono_flow_model::occurrences::occurrence::{MAY_BE_REPAIRED, redone_warning};
 use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::{Job, JobFlow, JobId, JobStep, Occurrence, On, Overlap, RunId, Verdict};
 
@@ -213,6 +213,7 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
         }
         (super::forms::doubts(&day.occurrence))
         @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }
+        @if let Some(later) = day.occurrence.redone_by { div.notice.skipped { (icon("warning")) p { (prose(&redone_warning(later))) } } }
         @if !plan.undone_by.is_empty() {
             div.notice.skipped {
                 (icon("warning"))

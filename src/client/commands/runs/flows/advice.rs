@@ -8,6 +8,7 @@ use chrono_flow_api::cautions::{Caution, advice_on_defaults, changed_defaults, n
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, WorkerSummary};
+use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::{JobFlow, JobId, OccurrenceResult, Permit, Reason, Run, RunId, WorkerId, WorkerState};
 
 pub fn advise(api: &Api, flow: &Flow, id: &str) {
@@ -15,6 +16,7 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
         return;
     }
     warn_of_lost_work(flow);
+    warn_of_redone(api, flow);
     if let Some(warning) = warn_of_cautions(api, id, None).and_then(|flow| advice_on_defaults(&flow, id)) {
         note(format_args!("warning: {warning}"));
     }
@@ -33,6 +35,13 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
         ));
     } else {
         note(format_args!("to repeat the steps that did not succeed: chrono-flow run resume {id}"));
+    }
+}
+
+pub fn warn_of_redone(api: &Api, flow: &Flow) {
+    let root = flow.steps.iter().find_map(|step| step.run.as_ref());
+    if let Some(later) = root.and_then(|member| occurrence(api, member.run.id)?.redone_by) {
+        note(format_args!("warning: {}", redone_warning(later)));
     }
 }
 

@@ -55,6 +55,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     warn_of_lost_work(&before);
+    advice::warn_of_redone(api, &before);
     advice::warn_of_resume(api, &id, from.as_ref().map(|from| from.job.id));
     let paused = paused_steps(api, &before);
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));

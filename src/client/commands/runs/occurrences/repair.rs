@@ -17,6 +17,7 @@ use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
 use chrono_flow_api::warnings::{reads_last_success, repair_lacks_last_success};
+use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::{Cause, JobId, JobSpec, OccurrenceResult, Reason, RunId, RunState};
 
 /// The newest time of the schedule is sought among this many occurrences.
@@ -38,6 +39,9 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     let is_replaced = |it: &&OccurrenceSummary| it.result == OccurrenceResult::Done && it.is_repaired && Some(it.run_id) != own;
     if let Some(done) = occurrence.as_ref().filter(is_replaced).filter(|_| is_for_repair) {
         return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", done.run_id)));
+    }
+    if let Some(later) = occurrence.as_ref().and_then(|it| it.redone_by).filter(|_| !unknown) {
+        return Err(Failure::Failed(format!("this work may be done. {} To repeat it anyway, add --unknown", redone_warning(later))));
     }
     let is_scheduled = occurrence.as_ref().is_some_and(|it| !it.is_manual);
     if !unknown && occurrence.is_some_and(|it| it.may_be_repaired || it.result == OccurrenceResult::Unknown) {

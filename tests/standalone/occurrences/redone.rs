@@ -1,0 +1,74 @@
+//! Work that a manual run or a second timer has done is not repeated without a question.
+
+use serde_json::{Value, json};
+
+use super::site::{Site, assert_has};
+use crate::api::instant;
+use crate::caller::text;
+use crate::server::{eventually, now_ms};
+
+const WARNING: &str = "has succeeded since, with the same parameters";
+
+fn redone_by(site: &Site, run: &str) -> Value {
+    site.admin.get(&format!("/runs/{run}/occurrence"))["redone_by"].clone()
+}
+
+fn fail(site: &Site, root: &str, job: &str) -> (i64, String) {
+    site.set(job, "fail");
+    let due = site.fire_to(root, "failed");
+    site.clear(job, "fail");
+    (due, site.run_id(root, due))
+}
+
+/// Returns its run.
+fn timer(site: &Site, key: &str, who: &str, result: &str) -> String {
+    let (path, at) = (site.path("mail"), instant(now_ms()));
+    site.admin.send(&format!("PUT {path}/timers/{key}"), json!({"at": at, "parameters": {"WHO": who}}), 201);
+    let list = || site.list(&format!("{path}/occurrences?key={key}&since={at}")).pop().filter(|it| it["result"] == result);
+    text(&eventually("the timer ends", list)["run_id"]).to_owned()
+}
+
+#[test]
+fn a_manual_run_may_have_done_the_work_until_the_schedule_runs_again() {
+    let site = Site::new("{name: pay, parameters: {WHO: nobody}}");
+    let (old, old_run) = fail(&site, "pay", "pay");
+    let (due, run) = fail(&site, "pay", "pay");
+    site.ends("pay", site.run_for("pay", "ann"), "done");
+    assert_eq!(redone_by(&site, &run), Value::Null);
+
+    let manual = site.run_to("pay", "done");
+    assert_eq!([redone_by(&site, &old_run), redone_by(&site, &run)], [Value::Null, json!(site.run_id("pay", manual))]);
+    site.client().fails(&format!("run repeat {run}"), WARNING);
+    assert_has(site.why("pay", due), WARNING);
+    for page in ["", "/repair", "/repeat"] {
+        assert_has(site.admin.0.get(&format!("/ui/runs/{run}{page}")).text, WARNING);
+    }
+    site.client().ok(&format!("run repeat {old_run} --wait"));
+    site.client().ok(&format!("run repeat {run} --unknown --wait"));
+    assert_eq!(site.done("pay")[1..], [manual, old, due]);
+}
+
+#[test]
+fn a_resume_warns_of_a_step_that_was_run_by_hand() {
+    let site = Site::new("{name: list}\n{name: pay, after: [list]}");
+    let (_, run) = fail(&site, "list", "pay");
+    site.run_to("pay", "done");
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), WARNING);
+    assert_has(site.client().ok(&format!("run resume {run} --wait 2>&1")), WARNING);
+}
+
+#[test]
+fn timers_that_were_set_again_or_run_by_hand_are_not_repeated_with_the_others() {
+    let site = Site::new("{name: mail, overlap: allow, parameters: {WHO: nobody}}");
+    site.set("mail", "fail");
+    let [_, bob, _] = ["ann", "bob", "cem"].map(|who| timer(&site, who, who, "failed"));
+    site.clear("mail", "fail");
+    timer(&site, "ann", "ann", "done");
+    timer(&site, "cem", "dan", "done");
+    site.client().ok(&format!("run again {bob} --wait"));
+
+    site.client().fails("timer repeat mail", "2 of those that are not done");
+    site.has_metric("mail", "failures", 2);
+    assert_eq!(site.notes("mail"), ["ann", "dan", "bob", "cem"]);
+    assert_eq!(site.client().json("timer repeat mail --unknown")["repeated"], 2);
+}
