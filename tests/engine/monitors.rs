@@ -71,7 +71,8 @@ fn below_level_4_the_ledger_makes_the_messages_of_the_release() {
 
 #[test]
 fn a_title_counts_jobs_and_not_their_runs() {
-    let mut world = world(7, "webhook");
+    // From level 7 on, the second failure follows the recovery.
+    let mut world = world(6, "webhook");
     let job = create(&mut world, "a", BAD);
     for habit in [BAD, GOOD, BAD] {
         world.habits.insert(job, habit);

@@ -255,6 +255,22 @@ fn the_last_folder_message_about_a_job_has_its_newest_state() {
 }
 
 #[test]
+fn a_failure_also_follows_a_recovery_that_only_counts_its_job() {
+    let mut world = world();
+    world.apply(vec![Command::Raise { level: 7 }]);
+    put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });
+    let jobs = Vec::from_iter((0..21).map(|number| world.create(job(&format!("f/{number}"), Notify::default()), BAD)));
+    world.run_to(DAY + 15_000);
+    world.habits.extend(jobs[..20].iter().map(|id| (*id, GOOD)));
+    for (habit, until) in [(BAD, 25_000), (GOOD, 35_000), (BAD, 45_000)] {
+        world.habits.insert(jobs[20], habit);
+        world.run_to(DAY + until);
+    }
+    let told = Vec::from_iter(told(&world.ledger).into_iter().map(|(event, count, _)| (event, count)));
+    assert_eq!(told, [(Event::Failure, 21), (Event::Recovery, 21), (Event::Failure, 1)]);
+}
+
+#[test]
 fn a_folder_message_is_sealed_before_sending_and_delays_the_next_one() {
     let mut world = world();
     put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });

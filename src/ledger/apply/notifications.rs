@@ -285,9 +285,12 @@ impl Ledger {
         let key = (target.into(), event, folder.into());
         let Some(open) = self.notifications.open.get(&key).filter(|_| self.level() >= OCCURRENCES) else { return };
         let says_opposite = |message: &Message| {
-            let About::Jobs { event: other, folder: Some(own), runs, .. } = &message.about else { return false };
+            let About::Jobs { event: other, folder: Some(own), runs, count } = &message.about else { return false };
             let is_opposite = (*other == Event::Recovery) != (event == Event::Recovery);
-            is_opposite && **own == *folder && *message.target == *target && runs.iter().any(|(run, _)| run.job_id == job)
+            // Good news may also be about a job that it only counts. For both kinds, a mixed storm would make very many messages.
+            let may_count_it = *other == Event::Recovery && *count > runs.len() as u64;
+            let is_about_job = || may_count_it || runs.iter().any(|(run, _)| run.job_id == job);
+            is_opposite && **own == *folder && *message.target == *target && is_about_job()
         };
         if self.notifications.messages.range(*open..).any(|(_, message)| says_opposite(message)) {
             self.notifications.open.remove(&key);
