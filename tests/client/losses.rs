@@ -160,5 +160,6 @@ fn a_rename_in_a_file_without_pruning_is_warned_of() {
     apply(&shell, &job("a/pay", "pay"));
     let warns = |documents: String| shell.run_with_input(&words("apply --dry-run -f -"), &documents).err.contains("Both do the work");
     assert!(warns(job("a/wages", "pay")));
+    assert!(!warns(job("a/wages", "pay, working_dir: /srv")) && !warns(job("a/wages", "pay, business_days: [1]")));
     assert!(!warns(job("a/wages", "other")) && !warns(job("b/wages", "pay")) && !warns(job("a/pay", "pay") + &job("a/wages", "pay")));
 }

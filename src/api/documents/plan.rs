@@ -277,7 +277,7 @@ impl Step {
     /// Whether it can harm open runs or skips, which only the server knows.
     pub fn changes_parameters_or_times(&self) -> bool {
         let changes_parameters = self.changes.iter().any(|it| it.path.starts_with(field!(JobSpec, parameters)));
-        let times = fields!(JobSpec, schedule, time_zone, at, after, business_days, calendar, when_closed);
+        let times = fields!(JobSpec, schedule, time_zone, at, after, business_days, calendar, when_closed, is_enabled);
         let changes_times = self.changes.iter().any(|it| times.iter().any(|field| it.path.starts_with(field)));
         self.kind.is_job() && self.action == Action::Change && (changes_parameters || changes_times)
     }

@@ -90,9 +90,8 @@ pub fn skip_lost(job: &Job, agenda: &Agenda, now: UnixMs) -> Option<Warning> {
     let is_fire = |at: UnixMs| agenda.fires().next_after(at - 1) == Some(at);
     let mut coming = agenda.marks().skips.range(now.max(job.effective_from) + 1..).map(|(_, skip)| skip);
     let lost = coming.find(|skip| !skip.instants().any(is_fire) && next_run(skip.at - 1) != Some(skip.at))?;
-    let day = LocalClock::of(&job.spec).date(lost.at);
     let (name, at) = (operand(&job.spec.name), lost.at);
-    let text = format!("`{}` has skipped the run of {at}, but the job is no longer due then. Its other runs on {day} start.", lost.author);
+    let text = format!("`{}` has skipped the run of {at}, but the job is no longer due then. So that skip stops nothing.", lost.author);
     let remedy = format!("Skip the new time, if there is one. Then take the old skip back: `chrono-flow job skip --undo {name} {at}`.");
     Some(Code::SkipLost.warn(text, remedy).at("schedule")).filter(|warning| !warning.is_among(&job.spec.ignore_warnings))
 }

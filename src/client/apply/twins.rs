@@ -35,14 +35,17 @@ pub fn warnings(api: &Api, plan: &Changes) -> Vec<(Place, Warning)> {
 }
 
 fn starts_by_itself(job: &JobSpec) -> bool {
-    job.is_enabled && (job.schedule.is_some() || !job.after.is_empty())
+    job.is_enabled && (job.schedule.is_some() || job.at.is_some() || !job.after.is_empty())
 }
 
 fn does_same_work(old: &JobSpec, new: &JobSpec) -> bool {
     let action = |it: &JobSpec| (it.command.clone(), it.exec.clone(), it.http.clone(), it.container.clone());
-    let inputs = |it: &JobSpec| (it.env.clone(), it.parameters.clone(), it.worker_selector.clone());
+    let inputs = |it: &JobSpec| (it.env.clone(), it.parameters.clone(), it.worker_selector.clone(), it.stdin.clone());
+    let place = |it: &JobSpec| (it.working_dir.clone(), it.user.clone());
+    let days = |it: &JobSpec| (it.calendar.clone(), it.business_days.clone(), it.when_closed, it.at, it.starts_at, it.ends_at);
     let times = |it: &JobSpec| (it.schedule.clone(), it.time_zone.clone(), it.after.clone());
-    old.is_enabled && action(old) == action(new) && inputs(old) == inputs(new) && times(old) == times(new)
+    let is_same_work = action(old) == action(new) && inputs(old) == inputs(new) && place(old) == place(new);
+    old.is_enabled && is_same_work && times(old) == times(new) && days(old) == days(new)
 }
 
 /// The first page of the jobs directly in a folder. It is only for a warning, so an error counts as none.

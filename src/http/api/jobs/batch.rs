@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
+use crate::api::jobs::pauses;
 use crate::api::lookup;
 use crate::context::Context;
 use crate::message::problem::Problem;
@@ -34,11 +35,20 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
 pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
     context.engine.catch_up().await;
-    let warnings = move |job: &Map<String, Value>| {
-        let Ok(spec) = job_json::parse(job, None, context.reading()) else { return Default::default() };
-        lookup::warnings::of_workers(&context, &spec).into_iter().chain(lookup::warnings::of_replacing(&context, &spec)).collect()
+    let own = context.clone();
+    let check = move |job: &Map<String, Value>| {
+        let Ok(spec) = job_json::parse(job, None, own.reading()) else { return (Vec::new(), None) };
+        let warnings = [lookup::warnings::of_workers(&own, &spec), lookup::warnings::of_replacing(&own, &spec)].concat();
+        (warnings, Some(spec).filter(|spec| !spec.is_enabled))
     };
-    let results = tokio::task::spawn_blocking(move || jobs.iter().map(warnings).collect()).await.map_err(Problem::internal)?;
+    let checked = tokio::task::spawn_blocking(move || Vec::from_iter(jobs.iter().map(check))).await.map_err(Problem::internal)?;
+    let mut results = Vec::new();
+    for (mut warnings, paused) in checked {
+        if let Some(spec) = paused {
+            warnings.extend(pauses::of_replacing(&context, &spec).await);
+        }
+        results.push(warnings.into_iter().collect());
+    }
     reply::json(StatusCode::OK, &BatchWarnings { results })
 }
 

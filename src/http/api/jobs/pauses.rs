@@ -40,6 +40,11 @@ pub async fn of_edit(context: &Context, old: Option<&Job>, new: &JobSpec) -> Opt
     of_job(context, old.filter(pauses)?.id).await.filter(|warning| !warning.is_among(&new.ignore_warnings))
 }
 
+/// The same for a preview, which finds the job by its name.
+pub async fn of_replacing(context: &Context, new: &JobSpec) -> Option<Warning> {
+    of_edit(context, context.engine.job_named(&new.name).as_ref(), new).await
+}
+
 async fn open_runs(context: &Context, job: Option<JobId>, folder: Option<&str>) -> Vec<Run> {
     let filter = RunFilter { job, states: vec![RunState::Queued, RunState::Staged, RunState::Running], ..RunFilter::default() };
     let selection = RunSelection { folder: folder.map(str::to_owned), ..RunSelection::of(filter) };

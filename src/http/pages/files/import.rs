@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
+use crate::api::jobs::pauses;
 use crate::api::{lookup, targets};
 use crate::context::Context;
 use crate::message::form::Form;
@@ -96,6 +97,9 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
         row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_workers(context, job)).map(|warning| warning.to_string()));
         let edited = step.changes_parameters_or_times().then(|| step.job()).flatten();
         row.notes.extend(edited.iter().flat_map(|job| lookup::warnings::of_replacing(context, job)).map(|warning| warning.to_string()));
+        if let Some(job) = &edited {
+            row.notes.extend(pauses::of_replacing(context, job).await.map(|warning| warning.to_string()));
+        }
         if step.kind.key == CALENDAR && step.action == Action::Change {
             let found = apply::set_calendar(context, step, true).await?;
             row.notes = effects(&found.skipped, &found.kept, &found.renumbered, found.has_more);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
-use crate::api::jobs::schedules;
+use crate::api::jobs::{pauses, schedules};
 use crate::api::lookup;
 use crate::context::Context;
 use crate::message::problem::Problem;
@@ -147,7 +147,7 @@ impl<'a> Editing<'a> {
     }
 
     /// The warnings that the job would get. A new one may lack its name and its command so far.
-    fn warnings(&self, fields: &Map<String, Value>) -> Vec<Warning> {
+    async fn warnings(&self, fields: &Map<String, Value>) -> Vec<Warning> {
         let (context, mut fields) = (self.visit.context, fields.clone());
         fields.entry("name").or_insert("new".into());
         if !["exec", "http", "container"].iter().any(|name| fields.contains_key(*name)) {
@@ -155,8 +155,10 @@ impl<'a> Editing<'a> {
         }
         let Ok(spec) = job_json::parse(&fields, self.current.as_ref(), context.reading()) else { return Vec::new() };
         let now = context.now_to_show();
-        let job = Job { id: JobId(0), revision: 1, created_at: now, updated_at: now, effective_from: now, spec };
-        lookup::warnings::of_job(context, &job, self.current.as_ref())
+        let (id, created_at) = self.current.as_ref().map_or((JobId(0), now), |job| (job.id, job.created_at));
+        let job = Job { id, revision: 1, created_at, updated_at: now, effective_from: now, spec };
+        let dropped = pauses::of_edit(context, self.current.as_ref(), &job.spec).await;
+        lookup::warnings::of_job(context, &job, self.current.as_ref()).into_iter().chain(dropped).collect()
     }
 
     /// Wrong values move to the other view too. Only input that has no place there prevents the switch.
@@ -272,6 +274,7 @@ impl<'a> Editing<'a> {
         // A name that ends with its folder is not finished yet.
         let name = input.fields.get("name").and_then(Value::as_str).unwrap_or_default();
         let namer = Namer::Job(if name.ends_with('/') { format!("{name}job").into() } else { name.into() });
+        let warnings = self.warnings(&input.fields).await;
         let ((jobs, locks), is_paused) = (links(context, name).await, self.current.as_ref().is_some_and(|job| !job.spec.is_enabled));
         let offers = Offers { jobs, locks, is_paused, can_force: self.can_force, ..offers(context, &namer).await };
         let clock = context.clock(in_zone_of(&input.fields, &context.present()).time_zone().iana_name());
@@ -286,7 +289,7 @@ impl<'a> Editing<'a> {
             document: &input.fields,
             mistakes: &mistakes,
             is_refused,
-            warnings: &self.warnings(&input.fields),
+            warnings: &warnings,
             offers: &offers,
             ahead: ahead.as_ref().ok().and_then(Option::as_ref),
             clock: &clock,
