@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunState, Stage, Step, Trigger, Verdict};
+use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunState, Stage, Step, Trigger, UnixMs, Verdict};
 
 use crate::documents::fields::some_of;
 use crate::resume::{has_lost_parts, parts_done};
@@ -42,6 +42,15 @@ impl<'a> Caution<'a> {
             None => self.text.clone(),
         }
     }
+}
+
+/// For a manual run that is due at `manual_at`. `queued` are runs of its job, of which it replaces none.
+pub fn still_waiting(manual_at: UnixMs, queued: &[Run]) -> Option<String> {
+    let is_same_work =
+        |run: &&Run| run.scheduled_at < manual_at && run.key.is_none() && run.trigger != Trigger::Manual && !run.is_backfill();
+    let run = queued.iter().filter(|run| run.state == RunState::Queued && !run.is_part()).find(is_same_work)?;
+    let what = if run.trigger == Trigger::Retry { "A retry" } else { "The run" };
+    Some(format!("{what} for {} still waits, and runs too. If once is enough: `chrono-flow run cancel {}`.", run.scheduled_at, run.id))
 }
 
 /// Only for a resume. A repeat keeps the old defaults.

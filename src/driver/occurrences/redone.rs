@@ -1,4 +1,4 @@
-//! Finds the later run that may have done the work of an undone occurrence, although it is no repair.
+//! Finds the later run that may do or have done the work of an undone occurrence, although it is no repair.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -11,40 +11,66 @@ use super::reader::Reader;
 /// The search covers this many of the newest occurrences of a job.
 const SEARCHED_MAX: usize = 50;
 
+pub struct Later {
+    pub run: RunId,
+    /// It does the same work in the later steps, too.
+    pub has_steps: bool,
+}
+
+impl Later {
+    fn of(later: &Occurrence, own: &Occurrence) -> Later {
+        let is_flow = later.flow_id.is_some() && (!later.is_partial || later.steps.len() > 1);
+        Later { run: later.run_id, has_steps: is_flow && does_work_of(later, own) }
+    }
+}
+
 /// Reads the newest occurrences of each job once.
 #[derive(Default)]
 pub struct Redone(HashMap<JobId, Vec<Occurrence>>);
 
 impl Redone {
     /// `family` begins with the root.
-    pub async fn find(&mut self, reader: &mut Reader<'_>, family: &[Occurrence]) -> Result<Option<RunId>, EngineError> {
-        let Some(root) = family.first().filter(|root| root.result.is_undone() && root.count == 1) else { return Ok(None) };
+    pub async fn find(&mut self, reader: &mut Reader<'_>, family: &[Occurrence]) -> Result<Option<Later>, EngineError> {
+        let is_left = |it: &&Occurrence| it.result.is_undone() || it.result == OccurrenceResult::Excused && it.verdict().has_work_left();
+        let Some(root) = family.first().filter(is_left).filter(|root| root.count == 1) else { return Ok(None) };
+        if let Some(later) = set_again(reader, root).await? {
+            return Ok(Some(later));
+        }
         let cause = root.step.as_ref().and_then(|step| step.job_id);
         let own = family.iter().find(|it| Some(it.job_id) == cause).unwrap_or(root);
-        let all = OccurrenceQuery { job: Some(own.job_id), limit: SEARCHED_MAX, ..OccurrenceQuery::default() };
-        if let Some(key) = &own.key {
-            let query = OccurrenceQuery { key: KeyFilter::Only(key.clone()), since: Some(own.due_at + 1), ..all.clone() };
-            if let Some(twin) = reader.page(&query).await?.occurrences.iter().find(|it| does_work_of(it, own)) {
-                return Ok(Some(twin.run_id));
-            }
-        }
         let newest = match self.0.entry(own.job_id) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(reader.page(&all).await?.occurrences),
+            Entry::Vacant(place) => place.insert(reader.page(&newest_of(own.job_id)).await?.occurrences),
         };
-        Ok(by_hand(own, newest))
+        Ok(by_hand(own, newest).map(|later| Later::of(later, own)))
     }
 }
 
+fn newest_of(job: JobId) -> OccurrenceQuery {
+    OccurrenceQuery { job: Some(job), limit: SEARCHED_MAX, ..OccurrenceQuery::default() }
+}
+
+/// A timer with the same key would have replaced this one, had it come in time. So its parameters and its result don't matter.
+async fn set_again(reader: &mut Reader<'_>, root: &Occurrence) -> Result<Option<Later>, EngineError> {
+    let Some(key) = &root.key else { return Ok(None) };
+    let query = OccurrenceQuery { key: KeyFilter::Only(key.clone()), since: Some(root.due_at + 1), ..newest_of(root.job_id) };
+    let started = reader.page(&query).await?.occurrences.into_iter().find(|it| it.result != OccurrenceResult::Excused);
+    let waiting = reader.ledger.timers().get(root.job_id, key).filter(|timer| timer.at != root.due_at);
+    Ok(started.map(|later| Later::of(&later, root)).or(waiting.map(|timer| Later { run: timer.run_id(), has_steps: false })))
+}
+
 /// A manual run stands in for work only until the schedule runs again. For a timer, only parameters can show that it was meant.
-fn by_hand(own: &Occurrence, newest_first: &[Occurrence]) -> Option<RunId> {
+fn by_hand<'a>(own: &Occurrence, newest_first: &'a [Occurrence]) -> Option<&'a Occurrence> {
     let later = newest_first.iter().rev().filter(|it| it.due_at > own.due_at && it.key.is_none());
     let mut manual = later.take_while(|it| it.is_manual || own.key.is_some() || !it.result.has_run()).filter(|it| it.is_manual);
-    manual.find(|it| does_work_of(it, own)).filter(|_| own.key.is_none() || !own.parameters.is_empty()).map(|it| it.run_id)
+    manual.find(|it| does_work_of(it, own)).filter(|_| own.key.is_none() || !own.parameters.is_empty())
 }
 
 fn does_work_of(later: &Occurrence, own: &Occurrence) -> bool {
-    // Work that has never started may lack the defaults.
-    let has_same_values = later.parameters == own.parameters || own.result == OccurrenceResult::Missed && own.parameters.is_empty();
-    later.verdict().is_success() && !later.is_repaired && has_same_values
+    // Work that has not started may lack the defaults.
+    let lacks_values = |it: &Occurrence| it.started_at.is_none() && it.parameters.is_empty();
+    // Its own command counts, and not the steps after it.
+    let verdict = later.steps.first().map_or(later.verdict(), |step| step.verdict());
+    (verdict.is_success() || verdict.result == OccurrenceResult::Open)
+        && (later.parameters == own.parameters || lacks_values(own) || lacks_values(later))
 }

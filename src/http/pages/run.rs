@@ -11,8 +11,9 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::why::is_worth_resuming;
+use chrono_flow_api::cautions::still_waiting;
 use chrono_flow_model::{
-    BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState,
+    BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,
 };
 use chrono_flow_store::{RunFilter, RunSelection};
 use chrono_flow_ui::pages::run::{Excerpt, day};
@@ -83,6 +84,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         of_instant,
         audit: &audit,
         waits_for: earlier.as_ref(),
+        still_waiting: beside_manual(&context, &run).await,
         output,
         move_cause,
         is_open_to_backfill,
@@ -94,6 +96,14 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{} for {}", run.job_name, day(&page, &visit.clock)), &main)
+}
+
+async fn beside_manual(context: &Context, run: &Run) -> Option<String> {
+    if run.trigger != Trigger::Manual || run.state == RunState::Skipped || run.state.is_failure() {
+        return None;
+    }
+    let filter = RunFilter { job: Some(run.job_id), states: vec![RunState::Queued], since: None, until: Some(run.scheduled_at) };
+    still_waiting(run.scheduled_at, &context.engine.scan_live(&RunSelection::of(filter), None, limits::PAGE_ROWS_MAX as usize).await.runs)
 }
 
 /// A step that has succeeded shows only its own output. A root stands for its flow.

@@ -282,6 +282,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Page(named::<Occurrence>))])
         .fails(&[404]),
     route("GET", "/runs/{run}/occurrence", ANY_ROLE, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
+        .takes(&["redone"])
         .answers(&[(200, Json(named::<Occurrence>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))

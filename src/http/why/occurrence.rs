@@ -17,7 +17,7 @@ pub fn is_worth_resuming(flow: &Flow, occurrences: &[Occurrence]) -> bool {
 
 pub fn explain_occurrence(facts: &Facts, explanation: &mut Explanation) {
     let own = facts.occurrence();
-    explanation.occurrence = own.cloned();
+    explanation.occurrence = own.map(|own| Occurrence { redone_by: None, ..own.clone() });
     let Some(run) = facts.single_run() else { return };
     let of_run = Verdict::of_run(run);
     let mut told = facts.run().into_iter().chain(facts.backfilled());

@@ -45,7 +45,9 @@ pub struct Occurrence {
     pub is_repaired: bool,
     /// Whether it was not done at the backup from which this server was restored. The original may have repaired it since.
     pub may_be_repaired: bool,
-    /// A later manual run, or timer with this key, that has succeeded with the same parameters. It may have done this work. Lists have null.
+    /// A later run that may do or have done this work: a manual one with the same parameters, or a timer with the same key. Only with
+    /// `redone=true`, and only if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redone_by: Option<RunId>,
     /// The parameters of the run that counts.
     pub parameters: BTreeMap<String, String>,
@@ -132,7 +134,10 @@ pub const MAY_BE_REPAIRED: &str = "This result is from a backup. Check whether t
 
 /// The words for [`Occurrence::redone_by`].
 pub fn redone_warning(run: RunId) -> String {
-    format!("Run {run} has succeeded since, with the same parameters. If it has done this work, use `run mark-done`.")
+    format!(
+        "The newer run {run} may do or have done the same work: it is a manual run with the same parameters, or a timer with the same \
+         key. If so, mark this work as done, and don't repeat or resume it."
+    )
 }
 
 impl Occurrence {

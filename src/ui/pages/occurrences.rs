@@ -95,13 +95,13 @@ pub fn notice(occurrence: &Occurrence, shown: Option<&Run>, clock: &Clock) -> Ma
                 b { "The work for " (due(occurrence, clock)) (verb) (occurrence.result.name()) }
                 @if let Some(took) = took(occurrence) { ", after " (took) } ". "
                 @if occurrence.step.is_some() || occurrence.may_be_repaired || occurrence.cause.is_some_and(|cause| cause != Cause::Failed) { (prose(&occurrence.text)) " " }
-                @if let Some(later) = occurrence.redone_by { (prose(&redone_warning(later))) " " }
                 @if occurrence.is_partial { "It ran without the other steps of its flow. " }
                 @if shown.is_none_or(|shown| shown.id != run && (step.is_some() || !is_in_flow(shown))) {
                     a href={ "/ui/runs/" (run) } { @if step.is_some() { "Show that step" } @else { "Show the run that counts" } }
                 }
             }
         }
+        @if let Some(later) = occurrence.redone_by { div.notice.skipped { (icon("warning")) p { (prose(&redone_warning(later))) } } }
     }
 }
 

@@ -315,6 +315,8 @@ fn each_kind_of_pause_names_the_waiting_run_that_it_drops() {
         site.waits_for("a/pay", "db");
         let form = format!("do=pause&job={}", site.job("a/pay")["id"]);
         assert_has(site.admin.0.form("/ui/do", &headers, &form).text, WARNING);
+        let paused = json!({"jobs": [{"name": "a/pay", "command": "x", "is_enabled": false}]});
+        assert_has(site.admin.send("POST /jobs/check", paused, 200), WARNING);
         let said = site.client().ok(&format!("{pause} 2>&1"));
         site.ends("a/pay", due, "excused paused");
         [WARNING, &format!("run repeat {}", site.run_id("a/pay", due))].into_iter().for_each(|part| assert_has(&said, part));
@@ -327,6 +329,7 @@ fn each_kind_of_pause_names_the_waiting_run_that_it_drops() {
     assert!(!site.client().ok("job pause a/pay 2>&1").contains("drops"));
     site.clear("holder", "hold");
     site.ends("a/pay", manual, "done");
-    dropped.iter().for_each(|due| drop(repair(&site, "repeat", &site.run_id("a/pay", *due))));
+    site.client().fails(&format!("run repeat {}", site.run_id("a/pay", dropped[0])), "have done the same work");
+    dropped.iter().for_each(|due| drop(repair(&site, "repeat --unknown", &site.run_id("a/pay", *due))));
     assert_eq!(site.done("a/pay")[1..], dropped);
 }

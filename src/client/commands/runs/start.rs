@@ -12,6 +12,7 @@ use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
+use chrono_flow_api::cautions::still_waiting;
 use chrono_flow_api::documents::kinds::AFTER;
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
@@ -19,7 +20,10 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{RunNow, StartRun};
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
 use chrono_flow_model::input::pairs;
-use chrono_flow_model::{Reason, RunState, WaitKind};
+use chrono_flow_model::{Reason, Run, RunState, WaitKind};
+
+/// A run that still waits beside a manual one is sought among this many.
+const QUEUED_READ_MAX: usize = 20;
 
 use super::describe::ending;
 use super::flows::{advice, output};
@@ -111,6 +115,11 @@ pub fn start(
     let answer = if is_unexplained { answer } else { later };
     let run: RunSummary = answer.read()?;
     let waits_for = run.error.as_ref().filter(|_| run.state == RunState::Queued);
+    if run.state != RunState::Skipped {
+        let queued: Vec<Run> =
+            waiting::read(api, &format!("{}/runs?state=queued&limit={QUEUED_READ_MAX}", found.path())).unwrap_or_default();
+        still_waiting(run.scheduled_at, &queued).into_iter().for_each(|text| note(format_args!("warning: {text}")));
+    }
     if !is_flow && JobFlow::continues_after(api, found.job.id) {
         note("note: the steps after this job don't start. `job run --flow` starts them too");
     }

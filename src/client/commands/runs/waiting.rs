@@ -55,7 +55,7 @@ pub fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
 
 /// The occurrence of a run. None with an older server.
 pub fn occurrence(api: &Api, run: RunId) -> Option<OccurrenceSummary> {
-    read(api, &format!("/runs/{run}/occurrence"))
+    read(api, &format!("/runs/{run}/occurrence?redone=true"))
 }
 
 fn describe(api: &Api, run: &RunSummary) -> Option<String> {

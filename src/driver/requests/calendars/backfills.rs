@@ -1,6 +1,8 @@
 //! Checks and counts the instants of a backfill, starts it, and pauses, resumes or cancels it.
 
 use crate::backfills::history;
+use crate::occurrences::reader::Reader;
+use crate::occurrences::redone::Redone;
 use crate::requests::flows::refusals::{Subject, refusal};
 use crate::requests::old_defaults;
 use crate::state::shared::EngineHandle;
@@ -10,12 +12,15 @@ use chrono_flow_engine::query::calendars::warnings::warnings;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::limits::{BACKFILL_INSTANTS_MAX, PREVIEW_FIRES_MAX};
+use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::{
     AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, RunId, UnixMs,
 };
 
 /// The number of instants in one look at the history.
 const INSTANTS_MAX: usize = 2_000;
+/// A preview asks for this many of its last instants whether somebody has done their work by hand.
+const REDONE_MAX: usize = 20;
 
 pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest) -> Result<(Job, BackfillPreview), EngineError> {
     let inner = &engine.inner;
@@ -58,6 +63,18 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
     let left_out = first_left_out(&ledger, &job, from, until);
     preview.warnings.extend(left_out.map(|cause| format!("The calendar leaves out times of the schedule. The first: {cause}.")));
     Ok((job, preview))
+}
+
+/// The warning for a time of a preview whose work a manual run may have done.
+pub async fn redone_by_hand(engine: &EngineHandle, job: JobId, preview: &BackfillPreview) -> Option<String> {
+    let (mut reader, mut redone) = (Reader::lenient(&engine.inner), Redone::default());
+    let times = preview.last.iter().chain(preview.instants.iter().rev()).take(REDONE_MAX).map(|due| (job, *due));
+    for family in reader.families_at(Vec::from_iter(times)).await.ok()? {
+        if let Some(later) = redone.find(&mut reader, &family.occurrences).await.ok()? {
+            return Some(format!("The work for {} may be done. {}", family.occurrences[0].due_at, redone_warning(later.run)));
+        }
+    }
+    None
 }
 
 fn check(ledger: &Ledger, job: &Job, &BackfillRequest { from, until, .. }: &BackfillRequest, now: UnixMs) -> Result<(), EngineError> {

@@ -116,7 +116,10 @@ impl CalendarsApi for EngineHandle {
     }
 
     async fn preview_backfill(&self, job: JobId, request: BackfillRequest) -> Result<BackfillPreview, EngineError> {
-        Ok(backfills::preview(self, job, request).await?.1)
+        let (_, mut preview) = backfills::preview(self, job, request).await?;
+        let redone = backfills::redone_by_hand(self, job, &preview).await;
+        preview.warnings.extend(redone);
+        Ok(preview)
     }
 
     async fn start_backfill(&self, job: JobId, request: BackfillRequest, requester: Requester) -> Result<Backfill, EngineError> {

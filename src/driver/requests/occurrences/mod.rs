@@ -45,7 +45,7 @@ impl OccurrencesApi for EngineHandle {
         let mut all = reader.family_with(run).await?.occurrences;
         if let Some(later) = Redone::default().find(&mut reader, &all).await? {
             let jobs = [Some(all[0].job_id), all[0].step.as_ref().and_then(|step| step.job_id)];
-            all.iter_mut().filter(|it| jobs.contains(&Some(it.job_id))).for_each(|it| it.redone_by = Some(later));
+            all.iter_mut().filter(|it| jobs.contains(&Some(it.job_id))).for_each(|it| it.redone_by = Some(later.run));
         }
         Ok(all)
     }
@@ -101,6 +101,11 @@ impl OccurrencesApi for EngineHandle {
             let flow = reader.flow_of_stray(step).await?.filter(|_| !matches!(asked, RepairRequest::MarkDone { .. }));
             family = flow.ok_or_else(|| in_words(&reader, Objection::StepsUnknown, "from"))?;
             run = family.occurrences[0].run_id;
+        }
+        if matches!(asked, RepairRequest::MarkDone { .. }) && family.occurrences.len() > 1 {
+            // The planner then starts no later steps, because that flow has run them.
+            let later = Redone::default().find(&mut reader, &family.occurrences).await?;
+            family.occurrences[0].redone_by = later.filter(|it| it.has_steps).map(|it| it.run);
         }
         let (row, root) = family.run(run).zip(family.occurrences.first()).ok_or(EngineError::NoSuchRun)?;
         if reader.ledger.has_repaired(&request) {
@@ -164,6 +169,7 @@ impl OccurrencesApi for EngineHandle {
             step: None,
             finished_at: None,
             may_be_repaired: false,
+            redone_by: None,
             text: chrono_flow_model::Verdict::OPEN.sentence(None),
             ..root
         };

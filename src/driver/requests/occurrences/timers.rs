@@ -98,7 +98,7 @@ pub(super) async fn repeat(
             } else if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
                 planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
             } else if !takes_unknown && let Some(later) = redone.find(&mut reader, &family.occurrences).await? {
-                let cause = format!("{} If not, add --unknown", redone_warning(later));
+                let cause = format!("{} If not, add --unknown", redone_warning(later.run));
                 planned.push((own, Err(FlowError::new("history_unknown", cause, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now, requester, &mut answer.old_defaults).await));

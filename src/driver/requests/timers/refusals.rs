@@ -58,7 +58,8 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
             Err(FlowError::new("no_such_timer", "the job has no timer with this key", advice).into())
         }
         TimerResult::TooLate => {
-            let advice = "If it has not ended, it can be cancelled. For a further run, use another key";
+            let advice =
+                "If it has not ended, it can be cancelled. If it has failed, `run mark-done` gives it up. A further run needs another key";
             Err(FlowError::new("too_late", "it is too late: the run of this timer has gone to a worker, or has ended", advice).into())
         }
         TimerResult::TooOld => Err(invalid("at", format!("`at` is more than {} minutes ago", TIMER_PAST_MS / 60_000))),

@@ -58,8 +58,11 @@ pub async fn start(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     let (context, asked) = (visit.context, asked(FIELDS.map(|name| form.text(name)), &visit.clock)?);
     if form.get("sure").is_none() {
         let families = context.engine.families_at(&[(job, asked.from)]).await.unwrap_or_default();
-        if families.iter().filter_map(|family| family.of(job)).any(|it| it.may_be_repaired || !it.lost_steps().is_empty()) {
-            return Ok(reply::redirect(&preview_link(job, asked.from, asked.until, asked.only)));
+        for run in Vec::from_iter(families.iter().filter_map(|family| Some(family.of(job)?.run_id))) {
+            let root = context.engine.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job);
+            if root.is_some_and(|it| it.may_be_repaired || it.redone_by.is_some() || !it.lost_steps().is_empty()) {
+                return Ok(reply::redirect(&preview_link(job, asked.from, asked.until, asked.only)));
+            }
         }
     }
     Ok(reply::redirect(&runs_link(context.engine.start_backfill(job, asked, context.caller.requester(None)).await?.id)))

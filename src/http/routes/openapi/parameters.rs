@@ -41,6 +41,7 @@ pub fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "worker" if pattern == "/readyz" => ("Also requires a worker that takes runs.", json!({"type": "boolean"}), json!(false)),
         "policy" => ("Adds `policy` to the folders that have one.", json!({"type": "boolean"}), json!(true)),
         "owner" => ("Adds `owner` to the targets of owners.", json!({"type": "boolean"}), json!(true)),
+        "redone" => ("Adds `redone_by`, if a later run may have done the work.", json!({"type": "boolean"}), json!(true)),
         "pause_origin" => ("Adds `is_paused_by_hand` to the folders that are.", json!({"type": "boolean"}), json!(true)),
         "from_file" => {
             ("A new pause comes from a file, so `apply` ends it when the file has none.", json!({"type": "boolean"}), json!(false))

@@ -63,6 +63,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                         p { b { a href={ "/ui/jobs/" (it.job_id) } { bdi { (it.job_name) } } " is overdue" } ": its work was not done by " (it.finish_by) " (" (it.time_zone) ")." }
                     }
                 }
+                @if let Some(text) = &page.still_waiting { div.notice.skipped { (icon("warning")) p { (prose(text)) } } }
                 @if let Some(root) = page.occurrences.first() { (occurrences::notice(root, Some(run), clock)) }
             }
             div data-live="excerpt" { @if let Some(it) = &page.excerpt { (excerpt(it, run)) } }

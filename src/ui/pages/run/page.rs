@@ -16,6 +16,8 @@ pub struct RunPage<'a> {
     pub audit: &'a [AuditRecord],
     /// The earlier run for which it waits.
     pub waits_for: Option<&'a Run>,
+    /// For a manual run: the warning about an older run that still waits.
+    pub still_waiting: Option<String>,
     /// A part of its output, or the reason why it can't be read.
     pub output: Result<&'a Sheet, &'a str>,
     /// The reason why a calendar has moved it.
