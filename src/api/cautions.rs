@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunState, Stage, Step, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunId, RunState, Stage, Step, Trigger, UnixMs, Verdict};
 
 use crate::documents::fields::some_of;
 use crate::resume::{has_lost_parts, parts_done};
@@ -51,6 +51,14 @@ pub fn still_waiting(manual_at: UnixMs, queued: &[Run]) -> Option<String> {
     let run = queued.iter().filter(|run| run.state == RunState::Queued && !run.is_part()).find(is_same_work)?;
     let what = if run.trigger == Trigger::Retry { "A retry" } else { "The run" };
     Some(format!("{what} for {} still waits, and runs too. If once is enough: `chrono-flow run cancel {}`.", run.scheduled_at, run.id))
+}
+
+/// For a manual run beside an older flow of its job. `run` is a member of that flow.
+pub fn flow_still_open(due_at: UnixMs, run: RunId) -> String {
+    format!(
+        "The flow for {due_at} is still open, so its steps and retries may do the same work. If once is enough: \
+         `chrono-flow run cancel --flow {run}`."
+    )
 }
 
 /// Only for a resume. A repeat keeps the old defaults.

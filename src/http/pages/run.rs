@@ -11,7 +11,8 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::why::is_worth_resuming;
-use chrono_flow_api::cautions::still_waiting;
+use chrono_flow_api::cautions::{flow_still_open, still_waiting};
+use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::{
     BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,
 };
@@ -103,7 +104,15 @@ async fn beside_manual(context: &Context, run: &Run) -> Option<String> {
         return None;
     }
     let filter = RunFilter { job: Some(run.job_id), states: vec![RunState::Queued], since: None, until: Some(run.scheduled_at) };
-    still_waiting(run.scheduled_at, &context.engine.scan_live(&RunSelection::of(filter), None, limits::PAGE_ROWS_MAX as usize).await.runs)
+    let limit = limits::PAGE_ROWS_MAX as usize;
+    let waiting = still_waiting(run.scheduled_at, &context.engine.scan_live(&RunSelection::of(filter), None, limit).await.runs);
+    if waiting.is_some() || run.flow.is_none() && context.engine.job(run.job_id)?.spec.after.is_empty() {
+        return waiting;
+    }
+    let (results, until) = (vec![OccurrenceResult::Open], Some(run.scheduled_at));
+    let open = context.engine.occurrences(OccurrenceQuery { results, until, limit, ..OccurrenceQuery::without_timers(run.job_id) }).await;
+    let older = open.ok()?.occurrences.into_iter().find(|it| !it.is_manual && it.flow_id.is_some())?;
+    Some(flow_still_open(older.due_at, older.run_id))
 }
 
 /// A step that has succeeded shows only its own output. A root stands for its flow.

@@ -135,8 +135,8 @@ pub const MAY_BE_REPAIRED: &str = "This result is from a backup. Check whether t
 /// The words for [`Occurrence::redone_by`].
 pub fn redone_warning(run: RunId) -> String {
     format!(
-        "The newer run {run} may do or have done the same work: it is a manual run with the same parameters, or a timer with the same \
-         key. If so, mark this work as done, and don't repeat or resume it."
+        "The newer run {run} may do or have done the same work. Check that first: its commands get the day on which it is due, which \
+         can be another one. Only if it is the same work, mark this as done, and don't repeat or resume it."
     )
 }
 

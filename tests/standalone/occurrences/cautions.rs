@@ -301,6 +301,19 @@ fn a_page_that_was_opened_before_a_repair_repeats_nothing() {
 }
 
 #[test]
+fn an_edit_renames_a_parameter_that_an_open_flow_hands_on() {
+    let site = Site::new("{name: list}\n{name: pay, after: [list], parameters: {WHO: nobody}}");
+    let edit = |parameters| site.patch("pay", json!({"parameters": parameters}))["warnings"].to_string();
+    site.set("list", "hold");
+    let due = site.run("list");
+    site.wait_starts("list", 1);
+    assert_has(edit(json!({"WHO": null, "NAME": "nobody"})), "no value from them for `NAME`");
+    site.clear("list", "hold");
+    site.ends("list", due, "done");
+    assert!(!edit(json!({"WHO": "nobody"})).contains("value_dropped"));
+}
+
+#[test]
 fn each_kind_of_pause_names_the_waiting_run_that_it_drops() {
     const WARNING: &str = "The pause drops the waiting run of";
     let site = Site::new("{lock: db}\n{name: holder, locks: [db]}\n{name: a/pay, locks: [db]}");

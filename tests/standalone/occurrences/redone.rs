@@ -77,6 +77,27 @@ fn a_manual_run_names_the_retry_that_still_waits() {
 }
 
 #[test]
+fn a_manual_run_names_the_flow_that_is_still_open() {
+    let site = Site::new(
+        "{name: list, overlap: allow}
+         {name: pay, after: [list], overlap: allow, retry: {max_attempts: 2, backoff_s: 600}}
+         {name: mail, after: [pay], overlap: allow}",
+    );
+    site.set("pay", "fail");
+    let due = site.fire("list");
+    eventually("the retry waits", || site.list("/runs?state=queued").into_iter().find(|run| run["attempt"] == 2));
+    site.clear("pay", "fail");
+    let advice = format!("run cancel --flow {}", site.run_id("list", due));
+    assert_has(site.client().ok("job run list --flow --wait 2>&1"), &advice);
+    assert_has(site.client().ok("job run mail --wait 2>&1"), "is still open");
+    let page = format!("/ui/runs/{}", site.run_id("list", site.run_to("list", "done")));
+    assert_has(site.admin.0.get(&page).text, &advice);
+    site.client().ok(&advice);
+    eventually("the flow ends", || Some(()).filter(|_| site.occurrence("list", due)["result"] != "open"));
+    assert!(!site.client().ok("job run list --flow --wait 2>&1").contains("warning"));
+}
+
+#[test]
 fn a_resume_warns_of_a_step_that_was_run_by_hand() {
     let site = Site::new("{name: list}\n{name: pay, after: [list]}");
     let (_, run) = fail(&site, "list", "pay");

@@ -12,18 +12,18 @@ use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
-use chrono_flow_api::cautions::still_waiting;
+use chrono_flow_api::cautions::{flow_still_open, still_waiting};
 use chrono_flow_api::documents::kinds::AFTER;
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{RunNow, StartRun};
-use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
+use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
 use chrono_flow_model::input::pairs;
 use chrono_flow_model::{Reason, Run, RunState, WaitKind};
 
-/// A run that still waits beside a manual one is sought among this many.
-const QUEUED_READ_MAX: usize = 20;
+/// Older work beside a manual run is sought among this many runs or occurrences.
+const OPEN_READ_MAX: usize = 20;
 
 use super::describe::ending;
 use super::flows::{advice, output};
@@ -88,6 +88,18 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 
+/// The warning about work of the schedule that goes on beside a manual run.
+fn older_work(api: &Api, found: &Found, manual: &RunSummary, is_in_flow: bool) -> Option<String> {
+    let path = found.path();
+    let queued: Vec<Run> = waiting::read(api, &format!("{path}/runs?state=queued&limit={OPEN_READ_MAX}")).unwrap_or_default();
+    still_waiting(manual.scheduled_at, &queued).or_else(|| {
+        let open: Vec<OccurrenceSummary> =
+            is_in_flow.then(|| waiting::read(api, &format!("{path}/occurrences?result=open&limit={OPEN_READ_MAX}")))??;
+        let older = open.iter().find(|it| !it.is_manual && it.flow_id.is_some() && it.due_at < manual.scheduled_at)?;
+        Some(flow_still_open(older.due_at, older.run_id))
+    })
+}
+
 /// Starts a manual run. Fails if it is skipped.
 pub fn start(
     api: &Api,
@@ -115,15 +127,16 @@ pub fn start(
     let answer = if is_unexplained { answer } else { later };
     let run: RunSummary = answer.read()?;
     let waits_for = run.error.as_ref().filter(|_| run.state == RunState::Queued);
-    if run.state != RunState::Skipped {
-        let queued: Vec<Run> =
-            waiting::read(api, &format!("{}/runs?state=queued&limit={QUEUED_READ_MAX}", found.path())).unwrap_or_default();
-        still_waiting(run.scheduled_at, &queued).into_iter().for_each(|text| note(format_args!("warning: {text}")));
+    let is_step = !found.answer.read::<Value>()?[AFTER][0].is_null();
+    if run.state != RunState::Skipped
+        && let Some(text) = older_work(api, &found, &run, is_flow || is_step)
+    {
+        note(format_args!("warning: {text}"));
     }
     if !is_flow && JobFlow::continues_after(api, found.job.id) {
         note("note: the steps after this job don't start. `job run --flow` starts them too");
     }
-    if is_flow && !found.answer.read::<Value>()?[AFTER][0].is_null() {
+    if is_flow && is_step {
         note("note: the steps before this job don't run, so their values are missing. -p NAME=VALUE gives them");
     }
     if matches!(shows, Shows::Output | Shows::Retries) {

@@ -7,6 +7,8 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::flows::member::DATE_VARIABLE;
 use chrono_flow_model::{BackfillRequest, Code, Job, Only, UnixMs};
 
+const OTHERS: &str = "The runs of a deleted job with this name don't count.";
+
 /// A warning names this many jobs.
 const NAMED_MAX: usize = 10;
 
@@ -23,8 +25,9 @@ pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: Unix
         is_paused(&job).then(|| "The job is paused. The backfill runs it anyway.".into()),
         ledger.children_of(job.id).next().map(|_| "Each run starts the later steps of its flow.".into()),
         job.spec.starts_at.filter(is_before).map(|start| format!("The job has no instants before its `starts_at`, {start}.")),
-        (request.only == Only::Missing && is_before(&job.created_at))
-            .then(|| format!("The job was created at {}. Earlier instants count as missing, unless a backfill ran them.", job.created_at)),
+        (request.only == Only::Missing && is_before(&job.created_at)).then(|| {
+            format!("The job was created at {}. Earlier instants count as missing, unless a backfill ran them. {OTHERS}", job.created_at)
+        }),
         ledger.days().zones_since(job.id, request.from).next_back().map(|(until, zone)| {
             format!("Until {until}, the job had the zone {zone}. The backfill takes today's, so it can run days that are done.")
         }),

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use crate::query::flow::ancestors;
 use chrono_flow_api::warnings::settings::{hook_broken, target_broken};
 use chrono_flow_ledger::{Group, Ledger, Member};
 use chrono_flow_model::hooks::StoredHook;
@@ -12,7 +13,7 @@ use chrono_flow_model::{Code, Job, JobId, JobSpec, RunId, Values, Warning};
 
 /// `new` is None for a deletion.
 pub fn warnings(ledger: &Ledger, old: &Job, new: Option<&JobSpec>) -> Vec<Warning> {
-    let mut found = Vec::from_iter(new.and_then(|new| dropped_value(ledger, old, new)));
+    let mut found = Vec::from_iter(new.and_then(|new| dropped_value(ledger, old, new).or_else(|| renamed_in_flow(ledger, old, new))));
     found.extend(new.and_then(|new| changed_default(ledger, old, new)));
     let new_name = new.map(|new| &*new.name);
     if new_name != Some(&old.spec.name) {
@@ -35,6 +36,24 @@ fn dropped_value(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning> {
         let remedy = format!("Declare the parameter until they have ended, or cancel each, as in `chrono-flow run cancel {run}`.");
         Some(Code::ValueDropped.warn(text, remedy).at("parameters"))
     })
+}
+
+/// The earlier steps of an open flow write their values under the old names.
+fn renamed_in_flow(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning> {
+    let (before, after) = (&old.spec.parameters, &new.parameters);
+    let name = after.keys().chain(before.keys()).find(|name| before.contains_key(*name) != after.contains_key(*name))?;
+    let is_half_way = |flow: &Group| {
+        flow.members.iter().any(|step| step.job == old.id && step.end.is_none())
+            && ancestors(flow, old.id).iter().any(|step| step.run.is_some())
+    };
+    let (_, flow) = ledger.open_flows().find(|(_, flow)| is_half_way(flow))?;
+    let fate = if after.contains_key(name) { "may get no value from them for" } else { "no longer gets their value for" };
+    let text = format!(
+        "The flow for {} is open, and its earlier steps began before this edit. If this step starts later, it {fate} `{name}`.",
+        flow.scheduled_at
+    );
+    let remedy = "Make this change after that flow. If it is too late, check what the step got, and repeat from the step that writes it.";
+    Some(Code::ValueDropped.warn(text, remedy).at("parameters"))
 }
 
 /// Work that has begun would go on with another value.
