@@ -42,6 +42,9 @@ fn a_new_time_names_the_day_the_week_or_the_month_whose_run_it_doubles_or_drops(
     for (old, new, told) in [
         ("0 6 * * *", "0 18 * * *", "runs twice today: it was due on 2027-03-17 at 06:00"),
         ("0 18 * * 3", "0 6 * * 3", "does not run today"),
+        ("0 11,22 * * *", "0 13,22 * * *", "One time of the schedule runs twice today: it was due on 2027-03-17 at 11:00"),
+        ("0 6,13,22 * * *", "0 6,11,22 * * *", "no longer due on 2027-03-17 at 13:00"),
+        ("0 6 1,15 * *", "0 6 1,25 * *", "twice this month"),
         ("0 6 * * 1", "0 6 * * 5", "twice this week"),
         ("0 6 28 * *", "0 6 1 * *", "does not run this month"),
         ("0 18 * * *", "0 18 * * * in Asia/Tokyo", "--from 2027-03-17T09:00:00Z"),
@@ -52,6 +55,7 @@ fn a_new_time_names_the_day_the_week_or_the_month_whose_run_it_doubles_or_drops(
     for (old, new) in [("0 6 * * 1", "0 6 * * 2"), ("0 6 * * *", "0 6 * * 5"), ("H * * * *", "H * * * *"), ("* * * * * *", "0 18 * * *")] {
         assert_eq!(at_noon(old, "b", new, 1_000), "", "{old} to {new}");
     }
+    assert_eq!(at_noon("0 6,18 * * *", "a", "0 7,19 * * *", 1_000), "");
     // An earlier edit of today hides nothing.
     has(&at_noon("0 6 * * *", "a", "0 18 * * *", 1), &["may run twice today"]);
     has(&at_noon("0 18 * * *", "a", "0 6 * * *", 1), &["may not run today"]);

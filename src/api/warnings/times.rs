@@ -10,8 +10,8 @@ use super::ties::{Around, root};
 
 /// The length of a day on which the clocks go back.
 const DAY_MS_MAX: i64 = 25 * 3_600_000;
-/// A job with one run in a period has at most this many from one such day before the period to its end.
-const RARE_RUNS_MAX: usize = 3;
+/// The time from one such day before a period to its end touches at most this many periods.
+const PERIODS_READ: usize = 3;
 
 /// Those that a preview of the schedule can have, too.
 pub fn of_schedule(job: &Job, agenda: Option<&Agenda>, after: UnixMs) -> Vec<Warning> {
@@ -120,20 +120,30 @@ impl Period {
         }
     }
 
-    /// The run of a job in the period around this date, by the job's own zone. None if it has several.
-    fn only_run(self, date: Date, job: &Job, around: &dyn Around, now: UnixMs) -> Option<UnixMs> {
+    /// Up to this many runs in a period, each is a piece of work of its own.
+    fn runs_max(self) -> usize {
+        match self {
+            Period::Day => 6,
+            Period::Week | Period::Month => 3,
+        }
+    }
+
+    /// The runs of a job in the period around this date, by the job's own zone. None if it has many.
+    fn few_runs(self, date: Date, job: &Job, around: &dyn Around, now: UnixMs) -> Option<Vec<UnixMs>> {
         let clock = LocalClock::of(&job.spec);
         let first = self.first_day(date);
         let period_of = |at: &UnixMs| self.first_day(clock.date(*at));
         let since = now - i64::from(clock.date(now).0 - first.0) * DAY_MS - DAY_MS_MAX;
         let runs = around.agenda(&Job { effective_from: since, ..job.clone() })?.runs(since, since).map(|due| due.at);
-        let runs = Vec::from_iter(runs.take_while(|at| period_of(at) <= first).take(RARE_RUNS_MAX + 1));
-        let is_only = runs.len() <= RARE_RUNS_MAX && runs.iter().filter(|at| period_of(at) == first).count() == 1;
-        runs.last().copied().filter(|_| is_only)
+        let read_max = PERIODS_READ * self.runs_max();
+        let mut runs = Vec::from_iter(runs.take_while(|at| period_of(at) <= first).take(read_max + 1));
+        let is_whole = runs.len() <= read_max;
+        runs.retain(|at| period_of(at) == first);
+        (is_whole && runs.len() <= self.runs_max()).then_some(runs)
     }
 }
 
-/// For an edit that moves the only run of a day, a week or a month across the present.
+/// For an edit that moves one of the few runs of a day, a week or a month across the present.
 pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs) -> Option<Warning> {
     let ignores = |warning: &Warning| warning.is_among(&new.ignore_warnings);
     let (name, is_step) = (operand(&new.name), !new.after.is_empty());
@@ -158,14 +168,15 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
     // The two zones can have different dates.
     let clocks = [&old.spec, new].map(LocalClock::of);
     let mut periods = [Period::Day, Period::Week, Period::Month].into_iter().flat_map(|period| clocks.map(|it| (period, it.date(now))));
-    let (period, before, after) = periods.find_map(|(period, date)| {
-        let before = period.only_run(date, old, around, now).filter(|before| *before > old.created_at)?;
-        if before <= now && paused_since.is_some_and(|since| since < before) {
-            return None;
-        }
-        let after = period.only_run(date, &edited, around, now).filter(|after| (*after > now) != (before > now))?;
-        Some((period.in_words(), before, after))
+    let (period, count, before, after) = periods.find_map(|(period, date)| {
+        let before = period.few_runs(date, old, around, now)?;
+        let after = period.few_runs(date, &edited, around, now).filter(|after| after.len() == before.len())?;
+        let was_skipped = |at: UnixMs| at <= now && paused_since.is_some_and(|since| since < at);
+        let mut pairs = before.iter().copied().zip(after).filter(|(before, _)| *before > old.created_at && !was_skipped(*before));
+        let moved = pairs.find(|(before, after)| (*after > now) != (*before > now))?;
+        Some((period.in_words(), before.len(), moved.0, moved.1))
     })?;
+    let subject = if count == 1 { "The job" } else { "One time of the schedule" };
 
     let [old_time, new_time] =
         [(clocks[0], before), (clocks[1], after)].map(|(clock, at)| format!("{} at {}", clock.date(at), clock.time(at)));
@@ -179,7 +190,7 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
     let warning = if after > now {
         let runs = if is_sure { "runs" } else { "may run" };
         Code::TodayChanged.warn(
-            format!("The job {runs} twice {period}: it was due on {old_time}, and is due again on {new_time}.{cause}"),
+            format!("{subject} {runs} twice {period}: it was due on {old_time}, and is due again on {new_time}.{cause}"),
             if is_step {
                 "If once is enough, make this change after that run of its new flow has begun.".to_owned()
             } else {
@@ -190,7 +201,7 @@ pub fn today_changed(old: &Job, new: &JobSpec, around: &dyn Around, now: UnixMs)
         let does = if is_sure { "does" } else { "may" };
         let until = after.plus_secs(1);
         Code::TodayChanged.warn(
-            format!("The job {does} not run {period}: it is no longer due on {old_time}, and {new_time} has passed.{cause}"),
+            format!("{subject} {does} not run {period}: it is no longer due on {old_time}, and {new_time} has passed.{cause}"),
             if is_step {
                 format!("If it is needed, make this change after its old run, or start it by hand: `chrono-flow job run {name}`.")
             } else {
