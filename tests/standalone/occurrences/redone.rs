@@ -98,6 +98,17 @@ fn a_manual_run_names_the_flow_that_is_still_open() {
 }
 
 #[test]
+fn a_repeat_by_the_root_or_by_name_says_that_the_work_is_repaired() {
+    const REPAIRED: &str = "a repair has done this work already";
+    let site = Site::new("{name: list}\n{name: pay, after: [list]}");
+    let (_, run) = fail(&site, "list", "pay");
+    assert!(!site.client().ok(&format!("run repeat {run} --from pay --wait 2>&1")).contains(REPAIRED));
+    for named in [&*run, "list"] {
+        assert_has(site.client().ok(&format!("run repeat {named} --wait 2>&1")), REPAIRED);
+    }
+}
+
+#[test]
 fn a_resume_warns_of_a_step_that_was_run_by_hand() {
     let site = Site::new("{name: list}\n{name: pay, after: [list]}");
     let (_, run) = fail(&site, "list", "pay");

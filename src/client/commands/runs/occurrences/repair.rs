@@ -40,6 +40,13 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, asked: RepeatRun, unknown
     if let Some(done) = occurrence.as_ref().filter(is_replaced).filter(|_| is_for_repair) {
         return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", done.run_id)));
     }
+    // The name of a job, and a root that has succeeded, can also mean the work that counts.
+    if only.is_none() && !rest && occurrence.as_ref().is_some_and(|it| it.result == OccurrenceResult::Done && it.is_repaired) {
+        note("warning: a repair has done this work already. A repeat does it once more");
+        if screen.can_ask() && screen.asks_terminal() && !screen.ask_terminal("Repeat it?") {
+            return Err(Failure::Failed("nothing was started".into()));
+        }
+    }
     if let Some(later) = occurrence.as_ref().and_then(|it| it.redone_by).filter(|_| !unknown) {
         return Err(Failure::Failed(format!("this work may be done. {} To repeat it anyway, add --unknown", redone_warning(later))));
     }
