@@ -74,7 +74,9 @@ impl Letter {
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         let is_of_backup = |run: &Run| {
-            let is_old = ledger.restored().zip(run.finished_at).is_some_and(|(restored, end)| end <= restored.backup_at);
+            // The message of a deadline does not know when undone work has ended.
+            let end = run.finished_at.or(run.state.is_final().then_some(run.scheduled_at));
+            let is_old = ledger.restored().zip(end).is_some_and(|(restored, end)| end <= restored.backup_at);
             is_old && !ledger.is_repaired(run.job_id, run.scheduled_at)
         };
         let may_be_repaired =

@@ -118,6 +118,18 @@ fn a_deadline_in_an_outage_is_told_afterwards_and_outlasts_the_ledger() {
 }
 
 #[test]
+fn a_deadline_after_a_restore_says_that_the_original_may_have_repaired_the_work() {
+    let mut site = Site::new("{name: bill, notify: {to: [ops]}}");
+    site.set("bill", "fail");
+    site.fire_to("bill", "failed");
+    site.hears("ops", &["bill failure"]);
+    site.restore();
+    set_soon(&site, &site.path("bill"), "bill");
+    let told = site.hears("ops", &["bill overdue"]);
+    ["is from a backup", "--unknown"].into_iter().for_each(|part| assert_has(&told["text"], part));
+}
+
+#[test]
 fn a_mark_of_idle_work_ends_the_alarm() {
     let site = Site::new(
         "{name: f/poll, idle_exit_codes: [3], notify: {to: [team]}}
