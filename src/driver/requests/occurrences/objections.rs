@@ -30,8 +30,8 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::StepsMayHaveRun => FlowError::new(
             "history_unknown",
             "a mark would start the later steps, and they may have run already",
-            "If their work is missing, repeat the whole flow. Otherwise mark all steps together in the grid of the job's page, or wait for \
-             the next success. A timer needs `timer dismiss` instead",
+            "If their work is missing, repeat the whole flow. Otherwise mark the last step first, or all steps together in the grid of the \
+             job's page, or wait for the next success. A timer needs `timer dismiss` instead",
         ),
         Objection::FlowUnknown => FlowError::new(
             "history_unknown",
