@@ -16,6 +16,7 @@ fn a_key_outlives_its_worker_and_its_leader_and_new_fields_wait_for_a_new_worker
     cluster.start_all();
     cluster.wait_ready();
     cluster.wait_level(7);
+    cluster.wait_worker_version("worker-1");
     let leader = cluster.wait_leader();
     let api = cluster.api_of(leader % 3 + 1);
     let newer = api.create(json!({"name": "newer", "http": {"url": Inbox::new(Manner::Answers(200)).url(), "final_status": [410]}}));

@@ -175,6 +175,7 @@ fn a_secret_needs_its_cluster_secret_and_an_upgraded_worker() {
     cluster.worker("worker-1").env.push(("CHRONO_FLOW_LEVEL_MAX", "6".into()));
     cluster.start_all();
     cluster.wait_ready();
+    cluster.wait_worker_version("worker-1");
     set(&api, "bank/db", 201);
     let job = reader(&api);
     let run = start(&api, &job);

@@ -288,10 +288,20 @@ impl Cluster {
 
     /// The state of a worker as a controller shows it.
     pub fn worker_state(&self, id: u64, name: &str) -> Option<String> {
+        self.worker_view(id, name)?["state"].as_str().map(str::to_owned)
+    }
+
+    fn worker_view(&self, id: u64, name: &str) -> Option<Value> {
         let answer = Api::any_of(&[self.http_address(id)]).try_call("GET", "/workers", &[], None).ok()?;
         let workers = if answer.status == 200 { answer.json() } else { return None };
-        let worker = workers.as_array()?.iter().find(|worker| worker["id"] == name)?.clone();
-        worker["state"].as_str().map(str::to_owned)
+        workers.as_array()?.iter().find(|worker| worker["id"] == name).cloned()
+    }
+
+    /// A worker is ready as soon as it has a session. The leader learns its version and level from the first heartbeat after that.
+    #[track_caller]
+    pub fn wait_worker_version(&self, name: &str) {
+        let leader = self.wait_leader();
+        eventually(&format!("the version of {name} is known"), || self.worker_view(leader, name).filter(|it| it["version"].is_string()));
     }
 
     #[track_caller]
