@@ -260,3 +260,23 @@ fn a_paused_step_is_named_as_the_cause_and_raises_no_alarm() {
     assert_eq!(backlog(&world, root), (2, Some(TimerWait::Run(world.ledger.open_runs_of(step).next().unwrap().id))));
     assert_eq!(stalls(&world, step, false, 9 * HOUR_MS), None);
 }
+
+#[test]
+fn flows_that_never_leave_a_gap_for_the_timer_of_a_step_are_reported() {
+    let mut world = world();
+    add(&mut world, json!({"name": "a", "schedule": "*/2 * * * * *", "overlap": "allow"}), GOOD);
+    let spec = json!({"name": "b", "after": [{"job": "a", "on": "flow_end"}], "overlap": "skip", "notify": {"to": ["ops"]}});
+    let step = add(&mut world, spec, Habit { lasts_ms: 5_000, ..GOOD });
+    let events = |world: &World, after_ms| {
+        let ledger = &world.ledger;
+        let rule = ledger.rule_of(ledger.packed_job(step).unwrap()).unwrap();
+        let waiting = ledger.open_runs_of(step).find(|run| run.assigned.is_none()).unwrap();
+        stall(ledger, &rule, &ledger.watched_run(waiting.id).unwrap(), world.now + after_ms)
+    };
+    world.run_to(DAY + 10_000);
+    assert_eq!(events(&world, 2 * HOUR_MS), None);
+    edit(&mut world, step, [set("a", 10_001)]);
+    world.run_to(DAY + 40_000);
+    assert_eq!(backlog(&world, step), (1, Some(TimerWait::Overlap)));
+    assert_eq!([HOUR_MS / 2, HOUR_MS].map(|ms| events(&world, ms)), [None, Some(Event::Late)]);
+}
