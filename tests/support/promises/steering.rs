@@ -2,7 +2,7 @@
 
 use super::checks::Checks;
 use super::checks::Promise::{DoneOnce, GreenMeansDone, NotDoneIsTold};
-use super::story::{Ask, Command, End, Message, Ms, Shown};
+use super::story::{Ask, Call, Command, End, Message, Ms, Shown};
 use super::truth::{Proof, Truth};
 
 impl Checks<'_> {
@@ -26,8 +26,7 @@ impl Checks<'_> {
         let is_true = result != "done" || truth.stage(job) == Truth::AT_END && earlier.iter().all(has_succeeded);
         self.demand(is_true, GreenMeansDone, work, "a final step got the wrong result");
 
-        let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::Rest, Ask::MarkDone].contains(&it.ask));
-        let repairs = calls.filter(|it| it.times.contains(&due) && it.at <= command.started).count();
+        let repairs = repairs(truth, due).filter(|it| it.at <= command.started).count();
         let own = truth.tries(job, due).iter().filter(|it| it.flow == command.flow && it.shard == command.shard);
         let successes = own.filter(|it| it.started < command.started && it.end == End::Succeeded && !it.was_given_up).count();
         self.demand(successes <= repairs, DoneOnce, work, "a final step ran twice in one round");
@@ -41,7 +40,9 @@ impl Checks<'_> {
             return;
         }
         if let Some(last) = truth.tries(job, due).last().filter(|_| shown.result == "done") {
-            let is_fresh = earlier_stages(truth, last).all(|it| it.started <= last.started);
+            // A Pod can start after its run was given up, and no final step waits for that. Without a request, it is no repair.
+            let is_repaired = repairs(truth, due).any(|call| call.at >= last.started);
+            let is_fresh = earlier_stages(truth, last).all(|it| it.started <= last.started || it.was_given_up && !is_repaired);
             self.demand(is_fresh, GreenMeansDone, work, "a step with `flow_end` did not run after a repair");
         }
         let is_dropped = ["upstream", "replaced", "overlap", "not_needed"].contains(&&*shown.cause);
@@ -83,4 +84,9 @@ impl Checks<'_> {
 fn earlier_stages<'a>(truth: &'a Truth, command: &'a Command) -> impl Iterator<Item = &'a Command> {
     let steps = truth.flow(command.job).filter(|step| truth.stage(*step) < truth.stage(command.job));
     steps.flat_map(|step| truth.tries(step, command.due)).copied().filter(|it| it.flow == command.flow)
+}
+
+fn repairs<'a>(truth: &'a Truth, due: Ms) -> impl Iterator<Item = &'a Call> {
+    let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::Rest, Ask::MarkDone].contains(&it.ask));
+    calls.filter(move |it| it.times.contains(&due))
 }
