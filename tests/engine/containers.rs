@@ -1,10 +1,10 @@
 //! The workers of jobs with and without `container` (PROTOCOL E8).
 
 use chrono_flow_engine::placement::container_warning;
-use chrono_flow_ledger::{Command, encode_entry};
+use chrono_flow_ledger::{Assign, Change, Command, Definition, Request, Write, encode_entry};
 use chrono_flow_model::containers::{Backend, ContainerRules, ImagePattern};
 use chrono_flow_model::settings::ACCOUNTS;
-use chrono_flow_model::{Accounts, Event, JobId, RunId};
+use chrono_flow_model::{Accounts, Event, JobId, JobSpec, RunId};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -65,6 +65,31 @@ fn a_job_waits_while_the_workers_for_it_are_away() {
     assert!(wait_text(&world, plain).starts_with("a worker for jobs without `container`"));
     assert!(wait_text(&world, pod).starts_with("a worker that allows its container. On docker, the worker does not allow the image"));
     assert_eq!([warning(&world, plain), warning(&world, pod)], ["", ""]);
+}
+
+#[test]
+fn an_edit_beside_an_assignment_does_not_reach_the_worker_of_the_old_revision() {
+    let boxed = json!({"name": "a/x", "container": {"image": "pods"}});
+    let labelled = json!({"name": "a/x", "worker_selector": {"worker": "v"}});
+    for (mut spec, old) in [(boxed, "pods"), (labelled, "v")] {
+        let mut world = world(&BOTH[1..]);
+        world.worker_dies("pods");
+        spec["schedule"] = "50 0 0 * * *".into();
+        let job = add(&mut world, spec, GOOD);
+        world.run_to(DAY + 55_000);
+        world.worker_up(old, [].into());
+        let mut spec = JobSpec { container: None, command: Some("x".into()), ..world.ledger.job(job).unwrap().spec };
+        spec.worker_selector.values_mut().for_each(|name| *name = "w".into());
+        let change = Change::Replace { job, expected: None, definition: Definition::of(&spec, None).unwrap() };
+        let request = Request { id: Uuid::from_u128(u128::MAX), is_named: false };
+        let write = Write { request, author: "a test".into(), at: world.now, beyond: world.ledger.watermark(), change, missed: None };
+        let run = world.ledger.open_runs_of(job).next().unwrap().id;
+        let session = world.ledger.sessions().find(|session| session.worker.0 == old).unwrap().id;
+        world.apply(vec![Command::Write(write), Command::Assign { runs: vec![Assign { run, session, is_late: false }] }]);
+        assert_eq!(world.ledger.job(job).unwrap().spec, spec);
+        world.run_to(DAY + 60_000);
+        assert_eq!(workers_of(&world, "a/x"), ["w"], "{:#?}", world.diary);
+    }
 }
 
 #[test]

@@ -203,6 +203,7 @@ impl Ledger {
         let job = PackedJob::new(head, text);
         self.leave_change(turn, job.record(author));
         self.hold(turn, job);
+        turn.edited.insert(head.id);
         self.last_change = turn.index;
     }
 

@@ -143,7 +143,7 @@ impl Ledger {
     /// Opens a run, and assigns it to `session` if that is still open.
     fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
         run.assigned = None;
-        let session = session.filter(|_| !self.is_gated(&run));
+        let session = session.filter(|id| !self.is_gated(&run) && self.still_fits(turn, run.job, *id));
         self.assign_to(&mut run, session);
         turn.touch(Effect::Run(run.id));
         self.open_of_job.insert((run.job, run.id), ());

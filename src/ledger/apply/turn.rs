@@ -27,6 +27,8 @@ pub(crate) struct Turn<'a> {
     pub timer_ends: Vec<RunId>,
     /// The runs that a pause in this entry holds. The leader has planned their workers without knowing of it.
     pub held: BTreeSet<RunId>,
+    /// The same for the jobs that got a new revision.
+    pub edited: BTreeSet<JobId>,
     /// The next `Write` was not checked against all timers.
     pub has_unchecked_timers: bool,
 }
@@ -53,6 +55,7 @@ impl<'a> Turn<'a> {
             ahead: Vec::new(),
             timer_ends: Vec::new(),
             held: BTreeSet::new(),
+            edited: BTreeSet::new(),
             has_unchecked_timers: false,
         }
     }

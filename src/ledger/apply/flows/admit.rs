@@ -121,6 +121,7 @@ impl Ledger {
         };
         let fits =
             self.fan_out_of(&run).is_none() && self.only_worker(&run).is_none_or(|bound| bound == worker) && self.may_assign(&run, worker);
+        let fits = fits && self.still_fits(turn, run.job, session);
         if !fits || !self.locks_for(&run).iter().all(|name| has_room(name)) || !self.hand_values(turn, at, &run) {
             return;
         }

@@ -4,13 +4,14 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::apply::turn::Turn;
 use crate::state::{Ledger, Session};
 use chrono_flow_model::jobs::spec_text::level_of;
-use chrono_flow_model::level::TEAMS;
+use chrono_flow_model::level::{OCCURRENCES, TEAMS};
 use chrono_flow_model::settings::WORKER_LABELS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::{NAME_LABEL, selects};
-use chrono_flow_model::{Accounts, JobSpec, Policy, RunId, WorkerId};
+use chrono_flow_model::{Accounts, JobId, JobSpec, Policy, RunId, SessionId, WorkerId};
 
 impl Ledger {
     /// A ledger with only the workers and the settings. Whoever keeps it holds on to no jobs and runs.
@@ -101,6 +102,15 @@ impl Ledger {
     pub fn matches(&self, job: &JobSpec, session: &Arc<Session>) -> bool {
         selects(&job.worker_selector, &session.worker, &self.labelled(session).labels)
             && self.invited_worker(&session.worker).is_none_or(|invited| invited.key.is_some() && invited.limits.allow(&job.name))
+    }
+
+    /// The leader has chosen the worker without knowing of an edit in this entry, but the run gets the new revision (PROTOCOL B6).
+    pub(crate) fn still_fits(&self, turn: &Turn, job: JobId, session: SessionId) -> bool {
+        if !turn.edited.contains(&job) || self.level() < OCCURRENCES {
+            return true;
+        }
+        let (Some(job), Some(session)) = (self.job(job), self.sessions.get(&session)) else { return true };
+        self.matches(&job.spec, session) && self.suits(&job.spec)(session)
     }
 
     /// The folders at which `suits` can change its answer.
