@@ -4,6 +4,7 @@ use chrono_flow_engine::placement::container_warning;
 use chrono_flow_ledger::{Assign, Change, Command, Definition, Request, Write, encode_entry};
 use chrono_flow_model::containers::{Backend, ContainerRules, ImagePattern};
 use chrono_flow_model::settings::ACCOUNTS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Accounts, Event, JobId, JobSpec, RunId};
 use serde_json::json;
 use uuid::Uuid;
@@ -68,6 +69,13 @@ fn a_job_waits_while_the_workers_for_it_are_away() {
 }
 
 #[test]
+#[should_panic = "the old worker has the run"]
+fn without_the_check_an_edit_reaches_the_worker_of_the_old_revision() {
+    mutation::switch(&[Mutation::EditKeepsWorker]);
+    an_edit_beside_an_assignment_does_not_reach_the_worker_of_the_old_revision();
+}
+
+#[test]
 fn an_edit_beside_an_assignment_does_not_reach_the_worker_of_the_old_revision() {
     let boxed = json!({"name": "a/x", "container": {"image": "pods"}});
     let labelled = json!({"name": "a/x", "worker_selector": {"worker": "v"}});
@@ -87,6 +95,7 @@ fn an_edit_beside_an_assignment_does_not_reach_the_worker_of_the_old_revision() 
         let session = world.ledger.sessions().find(|session| session.worker.0 == old).unwrap().id;
         world.apply(vec![Command::Write(write), Command::Assign { runs: vec![Assign { run, session, is_late: false }] }]);
         assert_eq!(world.ledger.job(job).unwrap().spec, spec);
+        assert_eq!(world.ledger.open_run(run).unwrap().assigned, None, "the old worker has the run");
         world.run_to(DAY + 60_000);
         assert_eq!(workers_of(&world, "a/x"), ["w"], "{:#?}", world.diary);
     }

@@ -44,6 +44,8 @@ pub enum Mutation {
     RelaunchesRecalled,
     /// PROTOCOL B5: a paused job gets retries.
     RetriesPaused,
+    /// PROTOCOL B6: a run gets a new revision on the worker that was chosen for the old one.
+    EditKeepsWorker,
     /// PROTOCOL B7: `apply` does not check whether another run is open.
     OverlapNotChecked,
     /// PROTOCOL B8: the new run does not wait for the end of the run that it replaces.

@@ -106,7 +106,7 @@ impl Ledger {
 
     /// The leader has chosen the worker without knowing of an edit in this entry, but the run gets the new revision (PROTOCOL B6).
     pub(crate) fn still_fits(&self, turn: &Turn, job: JobId, session: SessionId) -> bool {
-        if !turn.edited.contains(&job) || self.level() < OCCURRENCES {
+        if !turn.edited.contains(&job) || self.level() < OCCURRENCES || mutation::is(Mutation::EditKeepsWorker) {
             return true;
         }
         let (Some(job), Some(session)) = (self.job(job), self.sessions.get(&session)) else { return true };
