@@ -104,6 +104,15 @@ fn a_mark_hands_its_values_to_the_later_steps() {
 }
 
 #[test]
+fn a_mark_does_not_make_another_mark_stale() {
+    let teams = Teams::start();
+    let admin = failed_night(&teams);
+    admin.shell.fails(1, &words("run mark-done c/pay --reason bank --wait"));
+    let marked = admin.shell.fails(0, &words("run mark-done b/load --reason psql --wait"));
+    assert!(!marked.contains("stale"), "{marked}");
+}
+
+#[test]
 fn a_team_neither_sees_nor_repairs_the_steps_of_others() {
     let teams = Teams::start();
     let admin = failed_night(&teams);

@@ -11,7 +11,8 @@ use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::occurrences::history::{Edges, Family, has_steps, parts_of};
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{
-    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Verdict, WorkerId,
+    Cause, JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Verdict,
+    WorkerId,
 };
 
 use super::live::Today;
@@ -180,7 +181,9 @@ impl Planner<'_> {
         let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
             Vec::from_iter(flow.members.iter().zip(&selections).filter(|(step, it)| is_so(step, **it)).map(|(step, _)| self.name(step)))
         };
-        let mut stale = names(&|step, selection| selection == Selection::Stale && !self.is_needless(step.job));
+        let is_mark = |run: &Run| Verdict::of_run(run).cause == Some(Cause::MarkedDone);
+        let are_both_marks = |job| matches!(action, RepairAction::MarkDone { .. }) && self.counted(job).is_some_and(is_mark);
+        let mut stale = names(&|step, it| it == Selection::Stale && !self.is_needless(step.job) && !are_both_marks(step.job));
         // The manual run had no later steps, or was dropped before it could start them.
         let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
         stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
@@ -264,7 +267,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn is_needless(&self, job: JobId) -> bool {
-        self.family.of(job).is_some_and(|it| it.cause == Some(chrono_flow_model::Cause::NotNeeded))
+        self.family.of(job).is_some_and(|it| it.cause == Some(Cause::NotNeeded))
     }
 
     /// The run of a step that counts.
