@@ -77,7 +77,7 @@ impl Letter {
             // The message of a deadline does not know when undone work has ended.
             let end = run.finished_at.or(run.state.is_final().then_some(run.scheduled_at));
             let is_old = ledger.restored().zip(end).is_some_and(|(restored, end)| end <= restored.backup_at);
-            is_old && !ledger.is_repaired(run.job_id, run.scheduled_at)
+            is_old && !ledger.has_tried_repair(run.job_id, run.scheduled_at)
         };
         let may_be_repaired =
             !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup);
@@ -219,8 +219,8 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         None if ledger.level() < OCCURRENCES => None,
         None if run.state.is_failure() && ledger.is_open_at(run.job_id, run.scheduled_at) => Some(" A repair has begun.".to_owned()),
         None if run.state.is_failure() => {
-            // The steps before it have succeeded.
-            let is_step = run.flow.as_ref().is_some_and(|place| place.step > 0);
+            // The steps before it have succeeded. The run in the message of a deadline can lack its flow.
+            let is_step = run.flow.as_ref().map_or(run.trigger == Trigger::After, |place| place.step > 0);
             let from = if is_step { format!(" --from {}", run.job_id) } else { String::new() };
             let whole = if !is_step && work.is_some_and(|work| work.is_of_later_step) {
                 " A repeat also runs the steps that have succeeded, unless you add `--from STEP`."

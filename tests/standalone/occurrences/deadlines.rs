@@ -130,6 +130,35 @@ fn a_deadline_after_a_restore_says_that_the_original_may_have_repaired_the_work(
 }
 
 #[test]
+fn a_deadline_does_not_doubt_a_result_that_came_after_the_restore() {
+    let mut site = Site::new("{name: bill, notify: {to: [ops]}}");
+    site.set("bill", "fail");
+    site.fire_to("bill", "failed");
+    site.hears("ops", &["bill failure"]);
+    site.restore();
+    site.client().fails("run repeat bill --unknown --wait", "occurrence: failed");
+    site.hears("ops", &["bill failure"]);
+    set_soon(&site, &site.path("bill"), "bill");
+    let told = site.hears("ops", &["bill overdue"]).to_string();
+    assert!(!told.contains("backup") && !told.contains("--unknown"), "{told}");
+}
+
+#[test]
+fn the_deadline_of_a_step_advises_no_repeat_of_the_steps_before_it() {
+    let mut site = Site::new(
+        "{name: pay}
+         {name: report, after: [pay], notify: {to: [ops]}}",
+    );
+    site.set("report", "fail");
+    site.fire_to("pay", "failed");
+    site.hears("ops", &["report failure"]);
+    site.restore();
+    set_soon(&site, &site.path("report"), "report");
+    let told = site.hears("ops", &["report overdue"]);
+    assert_has(&told["text"], &format!("--unknown --from {}", site.job("report")["id"]));
+}
+
+#[test]
 fn a_mark_of_idle_work_ends_the_alarm() {
     let site = Site::new(
         "{name: f/poll, idle_exit_codes: [3], notify: {to: [team]}}

@@ -33,6 +33,12 @@ impl Ledger {
         self.work.repairs.verdict((root, due), None).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
     }
 
+    /// Whether a recent repair of a job's root for this time has ended, with any result.
+    #[doc(hidden)]
+    pub fn has_tried_repair(&self, job: JobId, due: UnixMs) -> bool {
+        self.work.repairs.verdict((self.root_of(job), due), None).is_some()
+    }
+
     /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
     pub(crate) fn is_taken_from_backfill(&self, only: Only, job: JobId, due: UnixMs) -> bool {
         let repaired = self.work.repairs.verdict((job, due), None);
