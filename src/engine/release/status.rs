@@ -83,22 +83,22 @@ pub fn stall(ledger: &Ledger, rule: &Rule, run: &Run, now: UnixMs) -> Option<Eve
         return None;
     }
     let is_long = |since: UnixMs| now.since(since) > rule.long_running_after_ms;
-    let is_held = || ledger.timer_hold(run.job_id, now) == Some(TimerHold::Overlap);
-    let due_since = ledger.timers().next_at(run.job_id).filter(|at| *at <= now);
     let event = match run.started_at {
-        Some(started_at) => (due_since.is_some() && is_long(started_at) && is_held()).then_some(Event::LongRunning),
+        Some(started_at) => {
+            let has_due = ledger.timers().next_at(run.job_id).is_some_and(|at| at <= now);
+            (has_due && is_long(started_at) && ledger.timer_hold(run.job_id, now) == Some(TimerHold::Overlap)).then_some(Event::LongRunning)
+        }
         None => {
-            let open = ledger.open_run(run.id).filter(|open| open.assigned.is_none())?;
-            let limit_s = if ledger.outlasts_pause(open.id) {
-                let spec = ledger.job(open.job)?.spec;
-                if ledger.is_gated(open) { spec.wait_max_s.max(spec.start_deadline_s) } else { spec.start_deadline_s }
-            } else if due_since.is_some_and(is_long) && is_held() && !ledger.ahead_of(open).is_empty() {
-                // The runs of a step can follow each other without a gap, although none of them takes long.
-                ledger.job(open.job)?.spec.start_deadline_s
+            let open = ledger.open_run(run.id).filter(|open| ledger.outlasts_pause(open.id) && !ledger.is_held_by_pause(open, now))?;
+            let is_late = if open.assigned.is_some() {
+                // In a backlog, it is usual to wait for a slot.
+                is_long(open.start_at)
             } else {
-                return None;
+                let spec = ledger.job(open.job)?.spec;
+                let limit_s = if ledger.is_gated(open) { spec.wait_max_s.max(spec.start_deadline_s) } else { spec.start_deadline_s };
+                now.since(open.start_at) > i64::from(limit_s) * 1_000
             };
-            (now.since(open.start_at) > i64::from(limit_s) * 1_000 && !ledger.is_held_by_pause(open, now)).then_some(Event::Late)
+            is_late.then_some(Event::Late)
         }
     };
     event.filter(|event| !rule.on.contains(event))

@@ -138,3 +138,15 @@ fn the_count_stays_exact_beyond_the_timers_that_the_ledger_lists() {
     assert_eq!(told_at(&mut world, 95), ["a: all timers and deliveries done"]);
     assert_eq!(world.ledger.jobs_in_trouble().count(), 0);
 }
+
+#[test]
+fn a_step_that_its_only_worker_cannot_run_ends_the_timer_and_is_told() {
+    let mut world = world();
+    let root = add(&mut world, json!({"name": "a", "same_worker": true, "notify": {"to": ["ops"]}}), GOOD);
+    let step = world.create(serde_json::from_value(json!({"name": "b", "after": ["a"], "container": {"image": "x"}})).unwrap(), GOOD);
+    edit(&mut world, root, [set("a", 1_000)]);
+    assert_eq!(told_at(&mut world, 120).len(), 1, "{:#?}", world.diary);
+    let error = world.history.values().find(|run| run.job_id == step).unwrap().error.clone().unwrap();
+    assert!(error.contains("without --containers (`same_worker`"), "{error}");
+    assert_eq!((undone(&world, root), world.ledger.timers().is_empty()), (1, true));
+}

@@ -262,21 +262,33 @@ fn a_paused_step_is_named_as_the_cause_and_raises_no_alarm() {
 }
 
 #[test]
-fn flows_that_never_leave_a_gap_for_the_timer_of_a_step_are_reported() {
+fn the_timer_of_a_step_takes_its_turn_among_flows_that_leave_no_gap() {
+    let edges = [("flow_end", "skip"), ("success", "queue_one"), ("success", "queue_all")];
+    for ((on, overlap), locks) in edges.into_iter().flat_map(|edge| [(edge, json!([])), (edge, json!(["db"]))]) {
+        let mut world = world();
+        put(&mut world, LOCK.name, "db", &json!({"max": 2}));
+        add(&mut world, json!({"name": "a", "schedule": "*/2 * * * * *", "overlap": "allow"}), GOOD);
+        let spec = json!({"name": "b", "after": [{"job": "a", "on": on}], "overlap": overlap, "locks": locks});
+        let step = add(&mut world, spec, Habit { lasts_ms: 5_000, ..GOOD });
+        edit(&mut world, step, [set("a", 11_001), set("b", 11_002)]);
+        world.run_to(DAY + 70_000);
+
+        let mut runs = Vec::from_iter(world.history.values().filter(|run| run.job_id == step && run.state == RunState::Succeeded));
+        runs.sort_by_key(|run| run.started_at);
+        assert!(runs.is_sorted_by_key(|run| run.scheduled_at), "{overlap}: {:#?}", world.diary);
+        assert!(runs.windows(2).all(|pair| pair[0].finished_at <= pair[1].started_at), "{overlap}: {:#?}", world.diary);
+        assert_eq!(runs.iter().filter(|run| run.trigger == Trigger::Timer).count(), 2, "{overlap}: {:#?}", world.diary);
+        assert_eq!(runs.last().unwrap().trigger, Trigger::After);
+    }
+}
+
+#[test]
+fn a_timer_that_waits_an_hour_for_a_slot_of_its_worker_is_reported() {
     let mut world = world();
-    add(&mut world, json!({"name": "a", "schedule": "*/2 * * * * *", "overlap": "allow"}), GOOD);
-    let spec = json!({"name": "b", "after": [{"job": "a", "on": "flow_end"}], "overlap": "skip", "notify": {"to": ["ops"]}});
-    let step = add(&mut world, spec, Habit { lasts_ms: 5_000, ..GOOD });
-    let events = |world: &World, after_ms| {
-        let ledger = &world.ledger;
-        let rule = ledger.rule_of(ledger.packed_job(step).unwrap()).unwrap();
-        let waiting = ledger.open_runs_of(step).find(|run| run.assigned.is_none()).unwrap();
-        stall(ledger, &rule, &ledger.watched_run(waiting.id).unwrap(), world.now + after_ms)
-    };
-    world.run_to(DAY + 10_000);
-    assert_eq!(events(&world, 2 * HOUR_MS), None);
-    edit(&mut world, step, [set("a", 10_001)]);
-    world.run_to(DAY + 40_000);
-    assert_eq!(backlog(&world, step), (1, Some(TimerWait::Overlap)));
-    assert_eq!([HOUR_MS / 2, HOUR_MS].map(|ms| events(&world, ms)), [None, Some(Event::Late)]);
+    let job = add(&mut world, json!({"name": "a", "notify": {"to": ["ops"]}}), Habit { lasts_ms: 9 * HOUR_MS, succeeds: true });
+    edit(&mut world, job, [set("a", 1_000)]);
+    world.run_to(DAY + 1_000);
+    assert!(world.ledger.open_runs().all(|run| run.assigned.is_some()));
+    assert_eq!([HOUR_MS, HOUR_MS + 1].map(|ms| stalls(&world, job, false, ms)), [None, Some(Event::Late)]);
+    assert_eq!(stalls(&world, job, true, HOUR_MS + 1), None);
 }

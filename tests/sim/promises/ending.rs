@@ -143,11 +143,6 @@ impl Sim {
             spec.needs.retain(|_| waited_ms < NEEDS_MS_MAX);
             // The schedule stays on for the timers. With a higher priority, it could keep a lock from their steps for ever.
             spec.priority = if waited_ms < NEEDS_MS_MAX { spec.priority } else { 0 };
-            if waited_ms > END_MS_MAX / 2 {
-                // So could a schedule that keeps a step busy, or a worker that can't run a step. An admin hears `late`, and does this.
-                spec.schedule = None;
-                spec.same_worker = false;
-            }
             if spec != job.spec {
                 self.write_job(job.id, spec);
             }

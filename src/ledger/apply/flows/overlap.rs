@@ -7,12 +7,22 @@ use crate::groups::{Group, GroupId};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::level::{CALENDARS, OCCURRENCES};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
+use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {
     /// Whether a further launch of this job would overlap: a run or a flow of it is open.
     pub fn has_open(&self, job: JobId) -> bool {
         self.whole_runs_of(job).next().is_some() || self.flows_of(job).next().is_some()
+    }
+
+    /// The same for a timer with this time. It passes the steps that came later and still wait, which could starve it (PROTOCOL M4).
+    pub(crate) fn holds_up_timer(&self, job: JobId, at: UnixMs) -> bool {
+        let is_later = |run: &OpenRun| {
+            let is_later_step =
+                self.membership(run.id).is_some_and(|place| place.step > 0 && place.parts.is_none() && place.released_at > at);
+            is_later_step && run.assigned.is_none() && run.trigger != Trigger::Retry
+        };
+        !self.whole_runs_of(job).all(|run| is_later(run)) || self.flows_of(job).next().is_some()
     }
 
     /// Whether one of those has a run that nobody can end (PROTOCOL B8).
