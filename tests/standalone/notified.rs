@@ -166,6 +166,23 @@ fn late_and_long_runs_are_notified_before_they_end() {
 }
 
 #[test]
+fn a_run_that_outlasts_a_restart_is_not_late() {
+    let place = Place::new();
+    let flags = [FLAGS, &["--keep-runs-s", "60"]].concat();
+    let mut server = place.start_with(&flags, &[]);
+    let inbox = Inbox::new(Manner::Answers(200));
+    set(&server.api(), "ops", json!({"kind": "webhook", "url": inbox.url()}));
+    let notify = json!({"to": ["ops"], "late_after_s": 3, "overdue_after_s": 4});
+    let slow = server.api().create(json!({"name": "slow", "command": "sleep 12; false", "notify": notify}));
+    server.api().run_now(&slow, None);
+    assert_eq!(kinds(&wait_taken(&inbox, 1)), ["job.overdue"]);
+    eventually("it is sent", || (server.api().get("/targets/ops").expect(200)["waiting"] == 0).then_some(()));
+    server.hand_over();
+    let _server = place.start_with(&flags, &[]);
+    assert_eq!(kinds(&wait_taken(&inbox, 2)), ["job.overdue", "job.failure"]);
+}
+
+#[test]
 fn a_run_that_has_not_ended_in_time_is_notified_as_overdue() {
     let place = Place::new();
     let server = place.start_with(FLAGS, &[]);

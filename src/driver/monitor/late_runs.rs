@@ -14,7 +14,7 @@ use chrono_flow_engine::release::status::stall;
 use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{self, Condition, Health};
-use chrono_flow_model::{Event, JobId, On, Rule, Run, RunId, UnixMs};
+use chrono_flow_model::{Event, JobId, On, Rule, Run, RunId, SessionId, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 /// The pause between checks of the open runs. If a check takes long, the pause is this many times longer, up to a limit.
@@ -63,7 +63,8 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     let now = inner.clock.wall();
     let overlaid = inner.clone();
     let look = move |ledger: &Ledger| {
-        let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false));
+        let is_known = |session| overlaid.volatile.workers.has_told_starts(session, overlaid.clock.boot_ms());
+        let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false), is_known);
         let steps = overdue_steps(ledger, now);
         let jobs = Vec::from_iter(ledger.reminders(now).take(TOLD_MAX));
         let commands = [
@@ -110,8 +111,13 @@ fn overdue_steps(ledger: &Ledger, now: UnixMs) -> Vec<(RunId, u32)> {
     found
 }
 
-/// Open runs with a problem that is not reported yet. `seen` adds the state that the worker has reported.
-fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(RunId, Event, Option<UnixMs>)> {
+/// Open runs with a problem that is not reported yet. `seen` adds the state that the worker has reported, if that `is_known`.
+fn out_of_time(
+    ledger: &Ledger,
+    now: UnixMs,
+    seen: impl Fn(Run) -> Run,
+    is_known: impl Fn(SessionId) -> bool,
+) -> Vec<(RunId, Event, Option<UnixMs>)> {
     let mut rules: HashMap<JobId, Option<Rule>> = HashMap::new();
     let mut found = Vec::new();
     let open = ledger.open_runs().map(|run| (run.id, run.job, run.scheduled_at));
@@ -122,6 +128,8 @@ fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(
         let (Some(rule), Some(run)) = (rule, ledger.watched_run(id)) else { continue };
         let run = Run { flow: ledger.membership(id).cloned().map(Box::new), ..if run.id == id { seen(run) } else { run } };
         let new = rule.out_of_time(&run, now).chain(stall(ledger, rule, &run, now)).filter(|event| !ledger.was_told(job, *event));
+        let may_have_started = || ledger.open_run(id).and_then(|open| open.assigned.as_ref()).is_some_and(|at| !is_known(at.session));
+        let new = new.filter(|event| *event != Event::Late || run.started_at.is_some() || !may_have_started());
         found.extend(new.map(|event| (id, event, run.started_at)));
         if found.len() >= TOLD_MAX {
             break;

@@ -55,6 +55,7 @@ struct Returning {
 struct Seen {
     at: UnixMs,
     heartbeat: Option<Heartbeat>,
+    first_heard_boot_ms: Option<i64>,
 }
 
 impl Workers {
@@ -79,7 +80,7 @@ impl Workers {
         let mut state = self.lock();
         state.leases.follow_one(ledger, id, now.boot_ms);
         if ledger.session(id).is_some() {
-            state.sessions.entry(id).or_insert(Seen { at: now.wall, heartbeat: None });
+            state.sessions.entry(id).or_insert(Seen { at: now.wall, heartbeat: None, first_heard_boot_ms: None });
             return;
         }
         self.clocks.forget_worker(id);
@@ -124,13 +125,20 @@ impl Workers {
             state.stopping.remove(&session);
         }
         self.clocks.sample(Source::Worker(session), heartbeat.now.since(at), 0, at_boot_ms);
-        state.sessions.insert(session, Seen { at, heartbeat: Some(heartbeat) });
+        let first_heard_boot_ms = state.sessions.get(&session).and_then(|seen| seen.first_heard_boot_ms).or(Some(at_boot_ms));
+        state.sessions.insert(session, Seen { at, heartbeat: Some(heartbeat), first_heard_boot_ms });
         true
     }
 
     /// Whether a worker has sent a heartbeat for this open session. The one that stands for its opening has no version.
     pub(crate) fn is_in_use(&self, session: SessionId) -> bool {
         self.lock().sessions.get(&session).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.version.is_some())
+    }
+
+    /// Whether this controller knows which runs a worker has started. After a restart, it must hear that again.
+    pub(crate) fn has_told_starts(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        let first = self.lock().sessions.get(&session).and_then(|seen| seen.first_heard_boot_ms);
+        first.is_some_and(|first| now_boot_ms - first >= RESULTS_WAIT_MS)
     }
 
     /// Whether a session has sent a heartbeat lately.
