@@ -77,7 +77,7 @@ impl Letter {
             // The message of a deadline does not know when undone work has ended.
             let end = run.finished_at.or(run.state.is_final().then_some(run.scheduled_at));
             let is_old = ledger.restored().zip(end).is_some_and(|(restored, end)| end <= restored.backup_at);
-            is_old && !ledger.has_tried_repair(run.job_id, run.scheduled_at)
+            is_old && !ledger.has_newer_result(run.job_id, run.scheduled_at)
         };
         let may_be_repaired =
             !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup);

@@ -159,6 +159,24 @@ fn the_deadline_of_a_step_advises_no_repeat_of_the_steps_before_it() {
 }
 
 #[test]
+fn the_repair_of_one_step_leaves_the_doubt_about_another() {
+    let mut site = Site::new(
+        "{name: pay}
+         {name: x, after: [pay]}
+         {name: z, after: [pay], notify: {to: [ops]}}",
+    );
+    ["x", "z"].into_iter().for_each(|step| site.set(step, "fail"));
+    site.fire_to("pay", "failed");
+    site.hears("ops", &["z failure"]);
+    site.restore();
+    site.clear("x", "fail");
+    site.client().fails("run repeat pay --only x --unknown --wait", "occurrence: failed");
+    set_soon(&site, &site.path("z"), "z");
+    assert_has(&site.hears("ops", &["z overdue"])["text"], "is from a backup");
+    site.client().fails("run resume pay --wait", "results are from a backup");
+}
+
+#[test]
 fn a_mark_of_idle_work_ends_the_alarm() {
     let site = Site::new(
         "{name: f/poll, idle_exit_codes: [3], notify: {to: [team]}}

@@ -33,10 +33,11 @@ impl Ledger {
         self.work.repairs.verdict((root, due), None).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
     }
 
-    /// Whether a recent repair of a job's root for this time has ended, with any result.
+    /// Whether a recent repair has surely replaced the result of this job. In a flow, one that has failed may have run only other steps.
     #[doc(hidden)]
-    pub fn has_tried_repair(&self, job: JobId, due: UnixMs) -> bool {
-        self.work.repairs.verdict((self.root_of(job), due), None).is_some()
+    pub fn has_newer_result(&self, job: JobId, due: UnixMs) -> bool {
+        let is_alone = self.root_of(job) == job && self.children_of(job).next().is_none();
+        self.is_repaired(job, due) || is_alone && self.work.repairs.verdict((job, due), None).is_some()
     }
 
     /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.

@@ -40,8 +40,12 @@ pub fn advise(api: &Api, flow: &Flow, id: &str) {
 
 pub fn warn_of_redone(api: &Api, flow: &Flow) {
     let root = flow.steps.iter().find_map(|step| step.run.as_ref());
-    if let Some(later) = root.and_then(|member| occurrence(api, member.run.id)?.redone_by) {
+    let Some(work) = root.and_then(|member| occurrence(api, member.run.id)) else { return };
+    if let Some(later) = work.redone_by {
         note(format_args!("warning: {}", redone_warning(later)));
+    }
+    if work.may_be_repaired {
+        note("warning: some of these results are from a backup. The original may have repaired them since");
     }
 }
 
