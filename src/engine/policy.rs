@@ -177,7 +177,7 @@ pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Ve
     // Beside an open fan-out, `overlap` would skip the parts of a fire that is caught up.
     let is_caught_up = |fire: &&Waiting| fire.kind == WaitingKind::Queued || begins_backlog(&job, fire.scheduled_at, now);
     let awaits_parts = catches_up_in_turn(&job) && waiting.iter().any(is_caught_up) && ledger.fan_outs_of(id).next().is_some();
-    let is_free = job.spec.overlap == Overlap::Allow || !ledger.has_open(id) && !awaits_parts;
+    let is_free = job.spec.overlap == Overlap::Allow || !ledger.holds_up(waiting[0]) && !awaits_parts;
     let ruled = if is_free { let_go_on(ledger, &job, &waiting, fleet, now) } else { rule_while_open(ledger, &job, &waiting, now) };
     ruled.into_iter().map(|(fire, fate)| (id, fire.scheduled_at, fire.id, fate)).collect()
 }

@@ -12,13 +12,15 @@ use crate::suite::live_with;
 use crate::violation::Check;
 
 /// These are too rare here.
-const CAUGHT_ELSEWHERE: [Mutation; 3] = [
+const CAUGHT_ELSEWHERE: [Mutation; 4] = [
     // An order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
     Mutation::SessionNotChecked,
     // A lost step must report its success around a repair that never starts. `tests/engine/occurrences.rs` tests it.
     Mutation::UnstartedRepairReplaces,
     // An edit that rules out a worker must share an entry with an assignment to it. `tests/engine/containers.rs` tests it.
     Mutation::EditKeepsWorker,
+    // The backlogs of timers are too short. `tests/engine/timers/waits.rs` tests it.
+    Mutation::StepsAlwaysYield,
 ];
 
 /// The check that fails in this history with this bug, if any.

@@ -108,11 +108,17 @@ impl Ledger {
         Reply::Done
     }
 
+    /// Whether open work keeps a waiting fire from its launch. `overlap` decides about a new one first.
+    #[doc(hidden)]
+    pub fn holds_up(&self, fire: &Waiting) -> bool {
+        if fire.kind == WaitingKind::Deferred { self.has_open(fire.job) } else { self.is_taken(fire.job) }
+    }
+
     fn resolve_one(&mut self, turn: &mut Turn, at: UnixMs, waiting: &Waiting, fate: WaitingFate) {
         match fate {
             WaitingFate::Launch { .. } | WaitingFate::CatchUp { .. } | WaitingFate::Delay { .. } => {
                 let overlap = self.jobs.get(&waiting.job).map(|job| job.head().overlap);
-                if self.has_open(waiting.job) && overlap != Some(chrono_flow_model::Overlap::Allow) {
+                if self.holds_up(waiting) && overlap != Some(chrono_flow_model::Overlap::Allow) {
                     return;
                 }
                 let is_late = matches!(fate, WaitingFate::CatchUp { .. }) && waiting.trigger == Trigger::Schedule;

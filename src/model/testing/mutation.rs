@@ -156,6 +156,8 @@ pub enum Mutation {
     OverlapOnlyOfRoot,
     /// PROTOCOL I4: steps and parts ignore their `overlap`.
     MembersOverlap,
+    /// PROTOCOL I4: any number of timers pass a waiting step.
+    StepsAlwaysYield,
     /// PROTOCOL I5: a step gets values that it does not declare.
     PassesAllValues,
     /// PROTOCOL I5: a fan-out keeps parts that have had other values than it gets now.

@@ -4,7 +4,8 @@ use chrono_flow_engine::gate::wait_of;
 use chrono_flow_engine::release::status::{TimerQueue, TimerWait, stall};
 use chrono_flow_ledger::{Assign, Command, Forgive, Reply, Request};
 use chrono_flow_model::settings::{FOLDER, LOCK, POLICY, RESTORED};
-use chrono_flow_model::{Event, JobId, Run, RunState, Trigger, WaitKind};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Event, JobId, Run, RunId, RunState, Trigger, WaitKind};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -262,7 +263,14 @@ fn a_paused_step_is_named_as_the_cause_and_raises_no_alarm() {
 }
 
 #[test]
-fn the_timer_of_a_step_takes_its_turn_among_flows_that_leave_no_gap() {
+#[should_panic = "a step was passed twice"]
+fn without_turns_a_backlog_of_timers_shuts_out_the_flows() {
+    mutation::switch(&[Mutation::StepsAlwaysYield]);
+    timers_and_manual_runs_take_turns_with_flows_that_leave_no_gap();
+}
+
+#[test]
+fn timers_and_manual_runs_take_turns_with_flows_that_leave_no_gap() {
     let edges = [("flow_end", "skip"), ("success", "queue_one"), ("success", "queue_all")];
     for ((on, overlap), locks) in edges.into_iter().flat_map(|edge| [(edge, json!([])), (edge, json!(["db"]))]) {
         let mut world = world();
@@ -270,15 +278,20 @@ fn the_timer_of_a_step_takes_its_turn_among_flows_that_leave_no_gap() {
         add(&mut world, json!({"name": "a", "schedule": "*/2 * * * * *", "overlap": "allow"}), GOOD);
         let spec = json!({"name": "b", "after": [{"job": "a", "on": on}], "overlap": overlap, "locks": locks});
         let step = add(&mut world, spec, Habit { lasts_ms: 5_000, ..GOOD });
-        edit(&mut world, step, [set("a", 11_001), set("b", 11_002)]);
-        world.run_to(DAY + 70_000);
+        world.run_to(DAY + 20_500);
+        let run = RunId::at(world.now, 1);
+        let request = Request { id: run.0, is_named: false };
+        world.apply(vec![Command::Trigger { at: world.now, request, job: step, run, session: None }]);
+        edit(&mut world, step, [set("a", 21_001), set("b", 21_002)]);
+        world.run_to(DAY + 60_000);
 
         let mut runs = Vec::from_iter(world.history.values().filter(|run| run.job_id == step && run.state == RunState::Succeeded));
         runs.sort_by_key(|run| run.started_at);
-        assert!(runs.is_sorted_by_key(|run| run.scheduled_at), "{overlap}: {:#?}", world.diary);
         assert!(runs.windows(2).all(|pair| pair[0].finished_at <= pair[1].started_at), "{overlap}: {:#?}", world.diary);
-        assert_eq!(runs.iter().filter(|run| run.trigger == Trigger::Timer).count(), 2, "{overlap}: {:#?}", world.diary);
-        assert_eq!(runs.last().unwrap().trigger, Trigger::After);
+        let count = |trigger| runs.iter().filter(|run| run.trigger == trigger).count();
+        assert_eq!([Trigger::Timer, Trigger::Manual].map(count), [2, usize::from(overlap != "skip")], "{overlap}: {:#?}", world.diary);
+        let has_step = |pair: &[&Run]| pair.iter().any(|run| run.trigger == Trigger::After);
+        assert!(runs.windows(2).all(has_step), "a step was passed twice: {:#?}", world.diary);
     }
 }
 

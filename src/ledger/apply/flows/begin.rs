@@ -23,6 +23,7 @@ impl Ledger {
         if !run.is_by_hand || run.trigger.is_timer() || self.flows.wanted.remove(&run.id).is_some() {
             self.open_later_steps(&run);
         }
+        self.pass_next_step(run.job);
         self.open(turn, run, session);
     }
 

@@ -74,6 +74,7 @@ impl Ledger {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
         self.flows.free_locks(run);
         self.flows.waited_since.remove(&run.id);
+        self.timers.passed_steps.remove(&run.id);
         let is_live = || {
             run.trigger != Trigger::Backfill
                 && self.backfill_of(run.id).is_none()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::apply::turn::Turn;
 use crate::groups::{Group, GroupId};
 use crate::state::{Ledger, OpenRun};
-use chrono_flow_model::level::{CALENDARS, OCCURRENCES};
+use chrono_flow_model::level::{CALENDARS, OCCURRENCES, TIMERS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, Trigger, UnixMs};
 
@@ -15,14 +15,37 @@ impl Ledger {
         self.whole_runs_of(job).next().is_some() || self.flows_of(job).next().is_some()
     }
 
-    /// The same for a timer with this time. It passes the steps that came later and still wait, which could starve it (PROTOCOL M4).
-    pub(crate) fn holds_up_timer(&self, job: JobId, at: UnixMs) -> bool {
-        let is_later = |run: &OpenRun| {
-            let is_later_step =
-                self.membership(run.id).is_some_and(|place| place.step > 0 && place.parts.is_none() && place.released_at > at);
-            is_later_step && run.assigned.is_none() && run.trigger != Trigger::Retry
-        };
-        !self.whole_runs_of(job).all(|run| is_later(run)) || self.flows_of(job).next().is_some()
+    /// Whether one of those holds up a timer, or a manual run that has waited. These take turns with waiting steps (PROTOCOL I4).
+    #[doc(hidden)]
+    pub fn is_taken(&self, job: JobId) -> bool {
+        if self.next_step(job).is_none_or(|next| self.timers.passed_steps.contains_key(&next)) {
+            return self.has_open(job);
+        }
+        self.whole_runs_of(job).any(|run| !self.is_waiting_step(run)) || self.flows_of(job).next().is_some()
+    }
+
+    /// Notes that a launch goes before the next step. So no other one does.
+    pub(super) fn pass_next_step(&mut self, job: JobId) {
+        if self.is_strict(job)
+            && let Some(next) = self.next_step(job).filter(|_| !mutation::is(Mutation::StepsAlwaysYield))
+        {
+            self.timers.passed_steps.insert(next, ());
+        }
+    }
+
+    fn next_step(&self, job: JobId) -> Option<RunId> {
+        let waiting = self.whole_runs_of(job).filter(|run| self.is_waiting_step(run)).map(|run| run.id);
+        waiting.min_by_key(|run| self.turn_of(*run))
+    }
+
+    fn is_waiting_step(&self, run: &OpenRun) -> bool {
+        let is_step = self.membership(run.id).is_some_and(|place| place.step > 0 && place.parts.is_none());
+        is_step && run.assigned.is_none() && run.trigger != Trigger::Retry && self.level() >= TIMERS
+    }
+
+    /// The order of the runs of one job at the gate.
+    fn turn_of(&self, run: RunId) -> (bool, u64) {
+        (self.backfill_of(run).is_some(), self.flows.ticket(run))
     }
 
     /// Whether one of those has a run that nobody can end (PROTOCOL B8).
@@ -73,9 +96,8 @@ impl Ledger {
                 self.fan_outs_of(run.job).next().is_some() && self.ties(run.job).is_none_or(|ties| ties.fan_out.is_none()) && is_strict();
             return if is_beside { self.open_runs_of(run.job).filter(|other| self.is_spread(other.id)).collect() } else { Vec::new() };
         };
-        let turn_of = |id: RunId| (self.backfill_of(id).is_some(), self.flows.ticket(id));
         let has_begun = |other: &OpenRun| other.assigned.is_some() || self.level() >= CALENDARS && self.is_spread(other.id);
-        let is_next = |other: &OpenRun| turn_of(other.id) < turn_of(run.id) && self.flow_ahead_of(other).is_none();
+        let is_next = |other: &OpenRun| self.turn_of(other.id) < self.turn_of(run.id) && self.flow_ahead_of(other).is_none();
         let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (has_begun(other) || is_next(other));
         let Some(shard) = seat.membership.part else { return self.whole_runs_of(run.job).filter(is_ahead).collect() };
         let twin = |group: &Arc<Group>| {

@@ -30,8 +30,7 @@ impl Ledger {
         } else {
             // The fan-outs of fires can follow each other without a gap. So the parts of a timer meet theirs one by one.
             let is_behind_timer = || self.flows.open_of(job).any(|(id, _)| id.step.is_some() && self.is_of_timer(id.flow));
-            let due = || self.timers.next_at(job).unwrap_or(UnixMs::MAX);
-            let is_busy = || self.holds_up_timer(job, due()) || is_behind_timer() || is_behind_fire();
+            let is_busy = || self.is_taken(job) || is_behind_timer() || is_behind_fire();
             (packed.is_strict() && is_busy()).then_some(TimerHold::Overlap)
         }
     }
