@@ -63,7 +63,8 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     let now = inner.clock.wall();
     let overlaid = inner.clone();
     let look = move |ledger: &Ledger| {
-        let is_known = |session| overlaid.volatile.workers.has_told_starts(session, overlaid.clock.boot_ms());
+        // A session that has ended will report nothing more.
+        let is_known = |id| ledger.session(id).is_none() || overlaid.volatile.workers.has_told_starts(id, overlaid.clock.boot_ms());
         let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false), is_known);
         let steps = overdue_steps(ledger, now);
         let jobs = Vec::from_iter(ledger.reminders(now).take(TOLD_MAX));

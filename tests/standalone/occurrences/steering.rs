@@ -306,3 +306,11 @@ fn an_idle_run_does_not_keep_the_failure_of_an_older_repair_from_its_alarm() {
     site.ends("load", due, "failed");
     site.has_metric("load", "failures", 1);
 }
+
+#[test]
+fn a_run_is_late_although_the_session_of_its_worker_has_ended() {
+    let site = Site::new("{name: a, worker_selector: {worker: w1}, on_worker_lost: wait, notify: {to: [ops], late_after_s: 20}}");
+    drop(site.start_worker());
+    site.run("a");
+    site.hears("ops", &["a late"]);
+}
