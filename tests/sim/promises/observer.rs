@@ -77,6 +77,7 @@ impl Observer {
         let command = self.story.commands.last_mut().unwrap();
         command.ended = now.0;
         command.end = End::Failed;
+        command.has_no_process = true;
     }
 
     /// Whether the revision of a run allows its values. None if it has not been seen.

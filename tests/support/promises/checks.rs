@@ -93,7 +93,9 @@ impl<'a> Checks<'a> {
         let has_run = self.shown_of(job).iter().any(|it| it.due == due && ["done", "failed", "incomplete"].contains(&&*it.result));
         // A repair may skip the step, or lack it after a deletion.
         let is_selected_anew = job != root && self.shown.iter().any(|it| it.due == due && it.is_repaired && truth.root(it.job) == root);
-        self.demand(has_run || is_selected_anew, OneAnswer, work, "a command ran, and no occurrence says so");
+        // A worker that dies before it has noted a refusal truly returns the run as not started.
+        let is_forgotten = command.has_no_process && command.was_given_up;
+        self.demand(has_run || is_selected_anew || is_forgotten, OneAnswer, work, "a command ran, and no occurrence says so");
 
         for (parent, _) in truth.edges[&job].iter().filter(|(_, on)| *on == "success" && !truth.is_asked(&[Ask::RunAlone], job, due)) {
             let is_free = truth.has_succeeded(*parent, due, Proof::By(command.started)) && truth.has_found_work(*parent, due);

@@ -140,6 +140,8 @@ pub struct Command {
     pub was_given_up: bool,
     /// The worker has refused its parameters.
     pub is_refused: bool,
+    /// The worker has refused its parameters or its container, so nothing ran.
+    pub has_no_process: bool,
     pub key: Option<String>,
     /// Its trigger is `timer` or `hook`.
     pub is_first_of_timer: bool,
