@@ -37,7 +37,7 @@ pub struct TimerState {
     pub(crate) last_number: u64,
     /// The released timers, by their flow. Without one, by their current attempt.
     pub(crate) heads: Tree<RunId, (JobId, Place)>,
-    /// The open steps that a timer or a manual run has passed (PROTOCOL I4).
+    /// The open steps that no further timer or manual run may pass (PROTOCOL I4).
     pub(crate) passed_steps: Tree<RunId, ()>,
     pub(crate) memory: Memory,
     pub(crate) requests: Requests,

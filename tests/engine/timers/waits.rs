@@ -296,6 +296,19 @@ fn timers_and_manual_runs_take_turns_with_flows_that_leave_no_gap() {
 }
 
 #[test]
+fn steps_that_replace_each_other_get_their_turn_in_a_backlog_of_timers() {
+    let mut world = world();
+    add(&mut world, json!({"name": "a", "schedule": "*/4 * * * * *", "overlap": "allow"}), GOOD);
+    let step = add(&mut world, json!({"name": "b", "after": ["a"], "overlap": "replace"}), Habit { lasts_ms: 3_000, ..GOOD });
+    edit(&mut world, step, (0..12).map(|key| set(&key.to_string(), 3_000)));
+    world.run_to(DAY + 200_000);
+    assert!(world.ledger.timers().is_empty(), "{:#?}", world.diary);
+    let mut runs = Vec::from_iter(world.history.values().filter(|run| run.job_id == step && run.state == RunState::Succeeded));
+    runs.sort_by_key(|run| run.started_at);
+    assert!(runs.windows(4).all(|four| four.iter().any(|run| run.trigger == Trigger::After)), "{:#?}", world.diary);
+}
+
+#[test]
 fn a_timer_that_waits_an_hour_for_a_slot_of_its_worker_is_reported() {
     let mut world = world();
     let job = add(&mut world, json!({"name": "a", "notify": {"to": ["ops"]}}), Habit { lasts_ms: 9 * HOUR_MS, succeeds: true });

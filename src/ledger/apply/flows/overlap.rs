@@ -135,6 +135,10 @@ impl Ledger {
             Overlap::Replace if ahead.iter().any(|other| other.scheduled_at > run.scheduled_at) => Some(Reason::Superseded),
             Overlap::Replace => {
                 ahead.iter().for_each(|other| drop(self.cancel_run(turn, at, other.id, Reason::Replaced)));
+                // If it waited for another timer, it could be replaced in its turn.
+                if self.is_waiting_step(run) {
+                    self.timers.passed_steps.insert(run.id, ());
+                }
                 None
             }
         }
