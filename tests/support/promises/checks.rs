@@ -83,7 +83,9 @@ impl<'a> Checks<'a> {
     pub fn may_announce(&self, job: i64, due: Ms, at: Ms) -> bool {
         let is_green = |job| self.is_green(job, due, Proof::By(at));
         let is_idle = self.truth.is_idle(job, due, Proof::By(at)) || self.truth.is_left_out(job, due);
-        is_green(job) || is_idle || !self.truth.is_needed(job) && self.truth.flow(job).any(is_green)
+        // A step for failures is needless once its flow has succeeded, also if that had nothing to do.
+        let is_flow_over = || self.truth.flow(job).any(is_green) || self.truth.is_idle(self.truth.root(job), due, Proof::By(at));
+        is_green(job) || is_idle || !self.truth.is_needed(job) && is_flow_over()
     }
 
     fn command(&mut self, command: &Command) {
