@@ -60,7 +60,7 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     if !ledger.has_targets() {
         return Ok(());
     }
-    let now = inner.clock.wall();
+    let now = inner.good_now()?;
     let overlaid = inner.clone();
     let look = move |ledger: &Ledger| {
         // A session that has ended will report nothing more.

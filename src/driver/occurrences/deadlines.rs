@@ -45,7 +45,8 @@ async fn watch_clock(inner: &EngineState) {
     loop {
         took_over = is_on_duty(inner).then(|| took_over.unwrap_or((Instant::now(), inner.clock.wall())));
         let mut jobs = Vec::new();
-        if let Some((instant, at)) = took_over {
+        let now = inner.good_now().ok();
+        if let Some(((instant, at), now)) = took_over.zip(now) {
             let ledger = inner.shared.current();
             let may_have_ended = |job: JobId| {
                 let open = ledger.watch(job).and_then(|watch| ledger.deciding_work(job, watch.day?));
@@ -54,9 +55,9 @@ async fn watch_clock(inner: &EngineState) {
             let waits = |(job, _, update): &(JobId, u64, DeadlineUpdate)| {
                 matches!(update, DeadlineUpdate::Judge { .. }) && instant.elapsed() < REPORTS_WAIT && may_have_ended(*job)
             };
-            jobs.extend(updates(&ledger, inner.clock.wall()).filter(|it| !waits(it)).take(JOBS_MAX));
+            jobs.extend(updates(&ledger, now).filter(|it| !waits(it)).take(JOBS_MAX));
         }
-        propose(inner, jobs).await;
+        propose(inner, now, jobs).await;
     }
 }
 
@@ -76,15 +77,16 @@ async fn supply_history(inner: &EngineState) {
                 }
             }
         }
-        propose(inner, jobs).await;
+        propose(inner, inner.good_now().ok(), jobs).await;
     }
 }
 
-/// Rests afterwards, unless more jobs wait. If it fails, the next look finds the same news.
-async fn propose(inner: &EngineState, jobs: Vec<(JobId, u64, DeadlineUpdate)>) {
+/// Rests afterwards, unless more jobs wait. If it fails, or the clock is in doubt, the next look finds the same news.
+async fn propose(inner: &EngineState, now: Option<UnixMs>, jobs: Vec<(JobId, u64, DeadlineUpdate)>) {
     let count = jobs.len();
-    let command = Command::Tell(NotificationUpdate::Deadlines { at: inner.clock.wall(), jobs });
-    if count == 0 || inner.proposer.propose(vec![command]).await.is_err() || count < JOBS_MAX {
+    let Some(at) = now.filter(|_| count > 0) else { return inner.clock.rest(LOOK).await };
+    let command = Command::Tell(NotificationUpdate::Deadlines { at, jobs });
+    if inner.proposer.propose(vec![command]).await.is_err() || count < JOBS_MAX {
         inner.clock.rest(LOOK).await;
     }
 }

@@ -46,7 +46,8 @@ const TIMERS_FROM: u64 = 400_000;
 /// Every fourth history from this seed on has repeats of the work that is left.
 const REST_FROM: u64 = 600_000;
 /// `Retry-After` with a slow clock, a failure behind many missed times, and repeats: of timers with parts, and of an idle root alone.
-const RARE_MEETINGS: [u64; 4] = [400_159, 400_089, 400_111, 400_124];
+/// In the last, the leader's clock jumps past a deadline.
+const RARE_MEETINGS: [u64; 5] = [400_159, 400_089, 400_111, 400_124, 910_000_000];
 /// These need a second controller to cut off, or to compare clocks with.
 const OF_CLUSTERS: [Trouble; 6] = {
     use Trouble::*;
