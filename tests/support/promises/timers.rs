@@ -157,7 +157,10 @@ impl<'a> Checks<'a> {
         } else if digest.news == News::AllDone {
             let before = truth.story.digests.iter().rev().filter(|it| it.at < digest.at && it.job == job && it.target == digest.target);
             for told in before.take_while(|it| it.news == News::Undone) {
-                let is_over = truth.has_succeeded(job, told.due, Proof::By(digest.at)) || self.may_announce(job, told.due, digest.at);
+                let proof = Proof::By(digest.at);
+                let is_over = truth.has_succeeded(job, told.due, proof)
+                    || truth.has_lost_its_cause(job, told.due, proof)
+                    || self.may_announce(job, told.due, digest.at);
                 self.demand(is_over, AlarmEndsWithCause, (job, told.due), "the success of another timer ended the alarm");
             }
         }

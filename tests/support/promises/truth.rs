@@ -120,6 +120,17 @@ impl<'a> Truth<'a> {
         self.stage(job) == 0 && self.edges[&job].iter().any(|(parent, _)| self.has_idled(*parent, due) || self.is_left_out(*parent, due))
     }
 
+    /// Whether a repair has removed the failure that this step was for. Other steps of its flow may still be undone.
+    pub fn has_lost_its_cause(&self, job: i64, due: Ms, proof: Proof) -> bool {
+        let mut ordinary = self.flow(job).filter(|step| self.stage(*step) == 0 && self.is_needed(*step));
+        self.edges[&job].iter().any(|(parent, on)| match *on {
+            "failure" => self.has_succeeded(*parent, due, proof),
+            "flow_failure" => ordinary.all(|step| self.has_succeeded(step, due, proof)),
+            "success" => self.has_lost_its_cause(*parent, due, proof),
+            _ => false,
+        })
+    }
+
     /// Whether a command or a person has done more than to look.
     pub fn has_found_work(&self, job: i64, due: Ms) -> bool {
         self.tries(job, due).iter().any(|it| it.end == End::Succeeded && !it.is_idle) || self.is_asked(&[Ask::MarkDone], job, due)
