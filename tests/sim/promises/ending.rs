@@ -88,7 +88,8 @@ impl Sim {
     /// Pauses all schedules, and waits until nothing has happened for some seconds.
     async fn let_work_end(&mut self) {
         let began_ms = self.now_ms;
-        let until_ms = began_ms + END_MS_MAX + self.witness.ledger.timers().len() * TIMER_MS_MAX;
+        let mut least = (self.witness.ledger.timers().len(), 0);
+        let mut until_ms = began_ms + END_MS_MAX + least.0 * TIMER_MS_MAX;
         let mut quiet_s = 0;
         while quiet_s < 3 {
             self.await_leader().await;
@@ -96,6 +97,12 @@ impl Sim {
             let ledger = self.witness.ledger.clone();
             let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
             let roots = Vec::from_iter(jobs.filter(|job| job.spec.is_enabled && job.spec.after.is_empty()));
+            // While timers wait, schedules can pile up flows at a slow step. Such a backlog gets more time, as long as it shrinks.
+            let left = (ledger.timers().len(), ledger.open_flows().count());
+            if left < least {
+                least = left;
+                until_ms = until_ms.max(self.now_ms + END_MS_MAX);
+            }
             let with_timers = self.free_timers(self.now_ms - began_ms);
             let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
             let waits =
