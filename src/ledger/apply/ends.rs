@@ -181,6 +181,11 @@ impl Ledger {
         if self.open.contains_key(&row.id) {
             return Reply::Refused;
         }
+        // Each report of one outcome is adjusted to the worker's clock anew. The first times stand.
+        let is_same = |first: &Run| first.state == row.state && first.worker_id.is_some() && first.started_at.is_some();
+        if let Some(first) = self.run(row.id).filter(|first| self.level() >= OCCURRENCES && is_same(first)) {
+            (row.started_at, row.finished_at) = (first.started_at, first.finished_at);
+        }
         if row.state == RunState::Succeeded && self.level() >= OCCURRENCES && self.flows.is_rolled_back(&row) {
             row.reason = Some(Reason::RolledBack);
         }
