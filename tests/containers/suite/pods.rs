@@ -54,6 +54,8 @@ pub fn a_pending_pod_says_why_and_is_given_up(s: &mut Scenario) {
     s.cancel(&cancelled);
     s.wait(&cancelled, "it is cancelled", |shown| shown["reason"] == "requested");
     s.wait_error(&incomplete, "forgotten");
+    // Until then, only the newest event has the cause, and each new try of the kubelet hides it for a moment.
+    until("the status has the cause", || s.objects(&incomplete)[0]["status"].to_string().contains("forgotten").then_some(()));
 
     // With this limit from the beginning, a busy machine would end the runs before the checks above.
     s.worker.stop();
