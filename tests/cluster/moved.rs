@@ -175,7 +175,8 @@ fn back_up_under_load(cluster: &Cluster, admin: &Admin, server: &Node, load: &[V
 }
 
 fn wait_for_runs(cluster: &Cluster, job: &Value) {
-    let since = now_ms();
+    // The worker can still start what an earlier server has staged, within the look-ahead.
+    let since = now_ms() + 2_100;
     eventually("the worker runs the job", || cluster.witness.starts_of(job).into_iter().find(|start| start.at_ms > since));
 }
 
