@@ -5,7 +5,7 @@
 FROM rust:1.95-bookworm AS manifests
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
-COPY tests tests
+COPY dev dev
 COPY src src
 # The workspace without its code. It changes only when a dependency does.
 RUN find src -type f ! -name Cargo.toml -delete && find src -type d -empty -delete \
@@ -20,7 +20,7 @@ WORKDIR /build
 
 # Build the dependencies first, so that Docker rebuilds them only when they change.
 COPY --from=manifests /build ./
-RUN cargo build --profile dist --locked --bin chrono-flow
+RUN cargo build --profile dist --locked --package chrono-flow
 
 COPY sql sql
 COPY packaging/systemd/chrono-flow.service packaging/systemd/
@@ -29,7 +29,7 @@ COPY src src
 ARG CHRONO_FLOW_COMMIT=
 # The sources may have older timestamps than the layer above. Without `touch`, cargo would not rebuild them.
 RUN touch src/*.rs src/*/lib.rs \
- && cargo build --profile dist --locked --bin chrono-flow \
+ && cargo build --profile dist --locked --package chrono-flow \
  && strip target/dist/chrono-flow
 
 FROM debian:bookworm-slim

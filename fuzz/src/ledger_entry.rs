@@ -9,7 +9,7 @@ use super::split;
 
 /// A ledger with jobs, sessions, runs in several states, and unrecorded rows. Its bytes are frozen in the tests.
 pub static LIVED_IN: LazyLock<Ledger> = LazyLock::new(|| {
-    let hex = include_str!("../../tests/engine/snapshot-2.hex").trim();
+    let hex = include_str!("../../src/driver/tests/engine/snapshot-2.hex").trim();
     let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
     let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
     Ledger::decode(&bytes).expect("a snapshot of this version")

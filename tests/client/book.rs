@@ -175,9 +175,9 @@ fn a_copy_of_the_database_restores_the_jobs() {
 
 #[test]
 fn the_readme_and_the_book_have_every_page() {
-    let (readme, summary) = (include_str!("../../README.md"), include_str!("../../book/SUMMARY.md"));
+    let (readme, summary) = (include_str!("../../README.md"), include_str!("../../docs/book/SUMMARY.md"));
     for page in pages() {
-        assert!(summary.contains(&format!("({page})")), "add {page} to book/SUMMARY.md");
+        assert!(summary.contains(&format!("({page})")), "add {page} to docs/book/SUMMARY.md");
         assert!(page == "README.md" || readme.contains(&format!("({page})")), "add {page} to README.md");
     }
 }

@@ -1,4 +1,4 @@
-//! Mail against a real server, `tests/support/mail_server.py`: recipients, logins, trust and subjects.
+//! Mail against a real server, `dev/support/mail_server.py`: recipients, logins, trust and subjects.
 
 use std::process::{Child, Command, Stdio};
 
@@ -23,7 +23,7 @@ impl MailServer {
                        -addext subjectAltName=DNS:localhost";
         let made = Command::new("openssl").current_dir(&place).args(request.split(' ')).stderr(Stdio::null()).status();
         assert!(made.expect("openssl is missing").success());
-        let script = include_str!("../support/mail_server.py");
+        let script = include_str!("../../dev/support/mail_server.py");
         let child = python_tool("python").current_dir(&place).args(["-c", script]).stderr(Stdio::null()).spawn().expect("a mail server");
         MailServer { child, place }
     }

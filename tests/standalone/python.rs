@@ -1,4 +1,4 @@
-//! The Python environment with the tools of `tests/requirements.txt`.
+//! The Python environment with the tools of `dev/requirements.txt`.
 
 use std::path::Path;
 use std::process::Command;

@@ -12,7 +12,7 @@
 //!
 //! docs/schedules.md describes the syntax.
 //!
-//! Invariants, checked by tests/schedule:
+//! Invariants, checked by `src/model/tests/schedule`:
 //! - No text and no instant causes a panic, and the cost of every call is limited.
 //! - Every valid expression fires at some time. `next_after` returns the next fire after its argument, and skips none.
 //! - `next_after`, `count_between` and `last_between` agree on the set of fires.

@@ -46,9 +46,21 @@ pub fn document(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The Rust files in a folder and its subfolders.
-pub fn sources(folder: &str) -> Vec<Source> {
-    files(folder, "rs").into_iter().map(|(path, text)| Source::new(path, text)).collect()
+/// All Rust files of the workspace: the product, its tests and its benches.
+pub fn all_sources() -> Vec<Source> {
+    let found = ["src", "tests", "dev", "benches"].into_iter().flat_map(|folder| files(folder, "rs"));
+    found.map(|(path, text)| Source::new(path, text)).collect()
+}
+
+/// The modules of the product, with their unit tests.
+pub fn product_sources() -> Vec<Source> {
+    let found = files("src", "rs").into_iter().filter(|(path, _)| !is_in_suite_of_crate(path));
+    found.map(|(path, text)| Source::new(path, text)).collect()
+}
+
+/// Cargo compiles each folder in `src/CRATE/tests` as a program of its own.
+fn is_in_suite_of_crate(path: &str) -> bool {
+    path.split('/').nth(2) == Some("tests")
 }
 
 /// The files with this extension in a folder and its subfolders, as path and content.

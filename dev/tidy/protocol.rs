@@ -11,7 +11,7 @@ const MUTATIONS: &str = "src/model/testing/mutation.rs";
 const TABLE_BEGIN: &str = "<!-- table: rules -->\n";
 const TABLE_END: &str = "<!-- end -->";
 /// The first two suites cover nearly all rules, and the marks in the third are examples.
-const UNLISTED_SUITES: [&str; 3] = ["tests/model/", "tests/sim/", "tests/tidy/"];
+const UNLISTED_SUITES: [&str; 3] = ["dev/protocol/", "dev/sim/", "dev/tidy/"];
 
 /// A file or a deliberate bug, with the rules that it names.
 struct Marked {
@@ -81,11 +81,11 @@ fn code() -> Vec<Marked> {
 }
 
 fn is_test(path: &str) -> bool {
-    path.starts_with("tests/") || is_unit_test(path)
+    !path.starts_with("src/") || is_unit_test(path)
 }
 
 fn marked_files(is_wanted: impl Fn(&str) -> bool) -> Vec<Marked> {
-    let all = ["src", "tests"].into_iter().flat_map(|folder| files(folder, "rs"));
+    let all = ["src", "tests", "dev"].into_iter().flat_map(|folder| files(folder, "rs"));
     all.filter(|(path, _)| is_wanted(path)).map(|(name, text)| Marked { name, rules: rules_named(&text) }).collect()
 }
 

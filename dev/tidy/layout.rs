@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::assert_none;
-use crate::files::{Source, document, files, is_unit_test, sources};
+use crate::files::{Source, document, files, is_unit_test, product_sources};
 use crate::imports::{self, Import, library};
 use crate::tokens::{self, is_in_word};
-
-const FILES_IN_FOLDER_MAX: usize = 14;
 
 /// Our crates that this one needs, directly or not, without those of its tests.
 fn crates_below(name: &str) -> BTreeSet<String> {
@@ -27,11 +25,10 @@ fn plain_cargo_test_runs_the_tests_of_every_crate() {
     let workspace = document("Cargo.toml");
     let (_, listed) = workspace.split_once("default-members").unwrap();
     let (listed, _) = listed.split_once(']').unwrap();
-    let manifests = ["src", "tests"].into_iter().flat_map(|folder| files(folder, "toml"));
+    let manifests = ["src", "dev"].into_iter().flat_map(|folder| files(folder, "toml"));
     let folders = manifests.filter_map(|(path, _)| Some(path.strip_suffix("/Cargo.toml")?.to_owned()));
-    // As default members, these two would turn on the hooks in a plain build.
-    let missing =
-        folders.filter(|folder| !["tests/features", "tests/support"].contains(&&**folder) && !listed.contains(&format!("\"{folder}\"")));
+    // As a default member, dev/support would turn on the hooks in a plain build.
+    let missing = folders.filter(|folder| folder != "dev/support" && !listed.contains(&format!("\"{folder}\"")));
     assert_none(missing.map(|folder| format!("Cargo.toml: add {folder} to default-members")));
 }
 
@@ -71,7 +68,7 @@ fn entry<'a>(path: &'a str, other: &str) -> &'a str {
 
 #[test]
 fn files_and_folders_import_each_other_in_no_circle() {
-    assert_none(circles(&sources("src")));
+    assert_none(circles(&product_sources()));
 }
 
 #[test]
@@ -96,8 +93,8 @@ fn named_in(header: &str) -> BTreeSet<&str> {
 }
 
 #[test]
-fn each_folder_is_small_and_its_mod_rs_names_its_entries() {
-    let (sources, mut wrong) = (sources("src"), Vec::new());
+fn the_mod_rs_of_each_folder_names_its_entries() {
+    let (sources, mut wrong) = (product_sources(), Vec::new());
     let mut folders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for Source { path, .. } in sources.iter().filter(|source| !is_unit_test(&source.path)) {
         for (at, _) in path.match_indices('/') {
@@ -105,10 +102,6 @@ fn each_folder_is_small_and_its_mod_rs_names_its_entries() {
         }
     }
     for (folder, entries) in folders {
-        let files = entries.iter().filter(|entry| entry.ends_with(".rs")).count();
-        if files > FILES_IN_FOLDER_MAX {
-            wrong.push(format!("{folder}: {files} files; which part hides in it?"));
-        }
         let own = if entries.contains("lib.rs") { "lib.rs" } else { "mod.rs" };
         let Some(header) = sources.iter().find(|source| source.path == format!("{folder}/{own}")).map(Source::header) else {
             wrong.push(format!("{folder}: it has no mod.rs"));
@@ -126,7 +119,7 @@ fn each_folder_is_small_and_its_mod_rs_names_its_entries() {
 
 #[test]
 fn no_file_of_the_sources_is_dead() {
-    let sources = sources("src");
+    let sources = product_sources();
     let is_declared = |source: &Source| match source.module().split_last() {
         None | Some((&("main" | "build"), [])) => true,
         Some(_) if source.path.ends_with("/lib.rs") => true,

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::assert_none;
-use crate::files::{Source, document, files, root, sources};
+use crate::files::{Source, document, files, product_sources, root};
 
 /// The texts between backticks, without code blocks.
 fn quoted(text: &str) -> Vec<&str> {
@@ -47,6 +47,8 @@ fn links_in_documents_lead_to_existing_files_and_headings() {
     let in_root = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"].map(|name| (name.to_owned(), document(name)));
     let mut broken = Vec::new();
     for (path, text) in ["docs", "packaging"].into_iter().flat_map(|folder| files(folder, "md")).chain(in_root) {
+        // scripts/book copies this file to the root, so its links begin there.
+        let path = path.replace("docs/book/SUMMARY.md", "SUMMARY.md");
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -66,10 +68,10 @@ fn docker_gets_every_file_that_the_program_includes() {
     let (dockerfile, ignored) = (document("Dockerfile"), document(".dockerignore"));
     let copied = dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")?.split(' ').next());
     let copied: Vec<&str> = copied.filter(|name| ignored.lines().any(|line| line.strip_prefix('!') == Some(name))).collect();
-    for (manifest, _) in files("tests", "toml") {
+    for (manifest, _) in files("dev", "toml") {
         assert!(ignored.contains(&format!("!{manifest}\n")), "add {manifest} to .dockerignore");
     }
-    for Source { path, product, .. } in sources("src") {
+    for Source { path, product, .. } in product_sources() {
         for call in product.windows(4).filter(|call| matches!(call[0].text, "include_str" | "include_bytes")) {
             let included = root().join(&path).with_file_name(call[3].text.trim_matches('"'));
             let Ok(included) = included.canonicalize() else { continue };
@@ -91,7 +93,7 @@ fn each_difference_from_a_release_has_an_accepted_reason() {
 /// If somebody renames a test that `scripts/changed` names, the script would silently run fewer tests.
 #[test]
 fn the_tests_for_a_changed_module_exist() {
-    let changed = sources("src").into_iter().map(|source| source.path);
+    let changed = product_sources().into_iter().map(|source| source.path);
     let listed = Command::new(root().join("scripts/test")).args(["--changed", "--list", "--"]).args(changed).output().unwrap();
     assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
     let exists = |line: &&str| match line.split_once(' ') {

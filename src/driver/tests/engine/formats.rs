@@ -24,7 +24,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Compares with the frozen bytes. `UPDATE_GOLDENFILES=1` writes new files.
 fn assert_frozen(bytes: &[u8], name: &str) {
-    let path = format!("{}/../../tests/engine/{name}.hex", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/tests/engine/{name}.hex", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !std::path::Path::new(&path).exists() {
         std::fs::write(&path, hex(bytes) + "\n").unwrap();
     }

@@ -5,7 +5,7 @@ use chrono_flow_model::schedule::Schedule;
 
 use crate::{at, parse};
 
-const PAGE: &str = include_str!("../../docs/schedules.md");
+const PAGE: &str = include_str!("../../../../docs/schedules.md");
 
 /// The expressions in the first column of the tables.
 fn expressions() -> Vec<&'static str> {

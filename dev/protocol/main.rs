@@ -24,10 +24,10 @@
 //! | `timers` | M: a timer that is changed while it starts, and a queue whose job is paused, edited and deleted |
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
-//! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
+//! separately (`without_*`), and a promise breaks. `cargo nextest run --test protocol --no-capture` prints the shortest way to the failure,
 //! step by step.
 //!
-//! No model has B9 and F5, because these rules affect only one controller. `tests/engine` and `tests/store` check them.
+//! No model has B9 and F5, because these rules affect only one controller. `src/driver/tests` and `tests/store` check them.
 
 #[macro_use]
 mod check;

@@ -222,7 +222,7 @@ fn play(path: &std::path::Path) {
 
 #[test]
 fn transcripts_do_not_change() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/engine/scripts");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engine/scripts");
     let mut paths: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(paths.len() >= 8, "the transcripts are missing");

@@ -11,10 +11,10 @@
 //! - The worker's clock differs by `MARGIN`, and its speed changes.
 //! - The job is paused.
 //!
-//! Not in the model: Raft itself (only the leader of the highest term can write here; `tests/consensus` and the simulation have the real
-//! one), a second worker that fails, a second attempt on the worker itself, `lost_after_s`, a paused guardian (there are no promises for
-//! that), several data directories with the same worker name (C1), and the grant in the answer to a new session (the next heartbeat brings
-//! it).
+//! Not in the model: Raft itself (only the leader of the highest term can write here; `src/consensus/tests` and the simulation have the
+//! real one), a second worker that fails, a second attempt on the worker itself, `lost_after_s`, a paused guardian (there are no promises
+//! for that), several data directories with the same worker name (C1), and the grant in the answer to a new session (the next heartbeat
+//! brings it).
 //!
 //! Without the check of terms (C2), a worker accepts outdated orders, but nothing else breaks. Because of sessions, epochs, tombstones and
 //! the quorum for each grant, an outdated leader can't do any harm. `nothing_else_depends_on_the_term_check` shows it.

@@ -1,4 +1,4 @@
-//! The seed for entries and snapshots with calendars and a backfill. `tests/engine` freezes its bytes.
+//! The seed for entries and snapshots with calendars and a backfill. `src/driver/tests/engine` freezes its bytes.
 
 use chrono_flow_ledger::{CalendarCommand, Command, Decide, Ledger, Reply, Request, Skip};
 use chrono_flow_model::{Backfill, BackfillAction, JobId, Move, Reason, RunId, SkipOrder};

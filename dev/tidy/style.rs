@@ -1,7 +1,7 @@
 //! Rules for single files: purity, banned code, hooks for tests, and size.
 
 use crate::assert_none;
-use crate::files::{Source, sources};
+use crate::files::{Source, all_sources, product_sources};
 use crate::imports::{self, Import, library};
 use crate::tokens::{self, Token};
 
@@ -27,11 +27,8 @@ const IMPURE: &[&str] = &[
     "getrandom",
 ];
 
-/// Forbidden in finished code, with the alternative.
+/// Forbidden in the product, with the alternative. `[workspace.lints]` has what is forbidden in tests, too.
 const BANNED: &[(&str, &str)] = &[
-    ("todo!", "write it"),
-    ("unimplemented!", "write it"),
-    ("dbg!", "use log"),
     ("println!", "use log"),
     ("unbounded_channel", "every queue is bounded and named"),
     ("process::exit", "return an exit code from main, so that everything is dropped"),
@@ -40,10 +37,6 @@ const BANNED: &[(&str, &str)] = &[
 
 const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 140;
-
-fn all_sources() -> impl Iterator<Item = Source> {
-    ["src", "tests", "benches"].into_iter().flat_map(sources)
-}
 
 /// The parts of pure crates that are not pure. The headers of the crates say so.
 const NOT_PURE: [&str; 2] = ["src/model/testing/", "src/engine/api/"];
@@ -68,7 +61,7 @@ fn impurities(sources: &[Source]) -> Vec<String> {
 
 #[test]
 fn pure_modules_touch_no_clock_no_randomness_and_no_io() {
-    let sources = sources("src");
+    let sources = product_sources();
     let pure = pure_files(&sources);
     for path in ["src/model/lib.rs", "src/ledger/lib.rs", "src/model/schedule/mod.rs", "src/engine/core.rs", "src/agent/runs/mod.rs"] {
         assert!(pure.contains(&path), "the simulation needs {path} to be pure");
@@ -98,7 +91,7 @@ fn io_in_a_pure_module_is_found() {
 #[test]
 fn banned_code_stays_out_and_a_panic_needs_a_proof() {
     let mut wrong = Vec::new();
-    for Source { path, product, .. } in sources("src") {
+    for Source { path, product, .. } in product_sources() {
         for (code, instead) in BANNED {
             wrong.extend(tokens::find(&product, code).iter().map(|line| format!("{path}:{line}: `{code}`: {instead}")));
         }
@@ -109,7 +102,7 @@ fn banned_code_stays_out_and_a_panic_needs_a_proof() {
 #[test]
 fn only_the_hooks_know_whether_a_build_is_for_tests() {
     let mut wrong = Vec::new();
-    for Source { path, tokens, .. } in all_sources().filter(|source| !source.path.starts_with("src/model/testing/")) {
+    for Source { path, tokens, .. } in all_sources().into_iter().filter(|source| !source.path.starts_with("src/model/testing/")) {
         for code in ["debug_assertions", "feature = \"testing\""] {
             wrong
                 .extend(tokens::find(&tokens, code).iter().map(|line| format!("{path}:{line}: `{code}`: use a hook of src/model/testing")));
@@ -122,7 +115,7 @@ fn only_the_hooks_know_whether_a_build_is_for_tests() {
 #[test]
 fn only_the_ledger_makes_a_put_from_texts() {
     let mut wrong = Vec::new();
-    for Source { path, product, .. } in sources("src").into_iter().filter(|source| !source.path.starts_with("src/ledger/")) {
+    for Source { path, product, .. } in product_sources().into_iter().filter(|source| !source.path.starts_with("src/ledger/")) {
         if tokens::find(&product, "Command::Put") != tokens::find(&product, "Command::Put { .. }") {
             wrong.push(format!("{path}: use `Command::put`, with a kind of src/model/settings"));
         }
@@ -133,13 +126,13 @@ fn only_the_ledger_makes_a_put_from_texts() {
 #[test]
 fn no_test_skips_itself() {
     let says_so = |token: &Token| token.text.starts_with('"') && token.text.contains(concat!("SKIP", "PED"));
-    let skipping = ["src", "tests"].into_iter().flat_map(sources).filter(|source| source.tokens.iter().any(says_so));
+    let skipping = all_sources().into_iter().filter(|source| source.tokens.iter().any(says_so));
     assert_none(skipping.map(|source| format!("{}: a test that can't run must fail. Mark it `#[ignore = \"needs …\"]`", source.path)));
 }
 
 #[test]
 fn a_general_word_names_at_most_one_type() {
-    let sources = sources("src");
+    let sources = product_sources();
     for name in ["Plan", "Standing", "Told"] {
         let places: Vec<&String> = sources.iter().filter(|source| imports::declares(source, name)).map(|source| &source.path).collect();
         assert!(places.len() <= 1, "each of {places:?} has a `{name}`: choose more exact names");

@@ -15,11 +15,11 @@ use crate::violation::Check;
 const CAUGHT_ELSEWHERE: [Mutation; 4] = [
     // An order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
     Mutation::SessionNotChecked,
-    // A lost step must report its success around a repair that never starts. `tests/engine/occurrences.rs` tests it.
+    // A lost step must report its success around a repair that never starts. `src/driver/tests/engine/occurrences.rs` tests it.
     Mutation::UnstartedRepairReplaces,
-    // An edit that rules out a worker must share an entry with an assignment to it. `tests/engine/containers.rs` tests it.
+    // An edit that rules out a worker must share an entry with an assignment to it. `src/driver/tests/engine/containers.rs` tests it.
     Mutation::EditKeepsWorker,
-    // The backlogs of timers are too short. `tests/engine/timers/waits.rs` tests it.
+    // The backlogs of timers are too short. `src/driver/tests/engine/timers/waits.rs` tests it.
     Mutation::StepsAlwaysYield,
 ];
 
