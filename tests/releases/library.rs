@@ -13,8 +13,8 @@ macro_rules! resolve {
 use chrono_flow::{Allocator, main as _};
 
 resolve! {
-    agent: Agent AgentConfig AgentContext AgentRequest AgentStatus DRAIN_MS_DEFAULT GrantWish HELD_RUNS_MAX OUTPUT_TARGET PendingReply
-        ReportQueue SPOOL_BYTES_MAX_DEFAULT SessionRequest begin begin_with read_spooled;
+    agent: Agent AgentConfig AgentContext AgentRequest AgentStatus DRAIN_MS_DEFAULT Extras GrantWish HELD_RUNS_MAX OUTPUT_TARGET
+        PendingReply ReportQueue SPOOL_BYTES_MAX_DEFAULT SessionRequest begin begin_with read_spooled;
     agent::calls: CLOSE_DEADLINE Caller HEARTBEAT_DEADLINE LEAVE_PATIENCE OPEN_DEADLINE REPORT_DEADLINE granted;
     agent::clock: Clock Moment boottime_ms boottime_ns wall_now wall_us;
     agent::fuzz: are_valid_values read_journal read_spool read_values recover_spool;
@@ -32,6 +32,7 @@ resolve! {
         ClientOptions ClusterCommand FlowCommand FolderCommand Format ImportCommand ImportFrom JobBackfill JobCommand JobFields JobList
         JobSkip LockCommand Restore RunCommand RunGrep RunList SERVER_DEFAULT ScheduleCommand ScheduleDays ServiceCommand Shell StreamName
         TOKEN_VARIABLE TargetCommand TokenCommand WorkerCommand is_asked_for;
+    cli::client: Check HookCommand HookSet JobHistory SecretCommand TimerCommand;
     client: run;
     client::completion: answer man script;
     client::fuzz: import read_documents;
@@ -82,6 +83,7 @@ resolve! {
         Part Pause PausedBy Per Reason RequestPart Retry Revision Rights Role Rule Run RunId RunState Scope SessionId SkipOrder SpecText
         Standing Step StepEdge Stream Target TargetKind Token Trigger Trouble Unexplained UnixMs Usage Values Weekday WhenClosed Window
         WorkerId WorkerInfo WorkerLimits WorkerState has_labels;
+    model: Backend Container GrantedJob Login Permit Permits Pull Reach Signing Sponsor;
     model::access: Grant Rights Role;
     model::actor: LOCAL NOBODY SOMEBODY distinct looks_like of_target;
     model::audit: AuditRecord changed;

@@ -3,12 +3,15 @@
 //!
 //! - `opens` starts the program with the data of each release, and `surface` checks each release's list of routes, fields, commands, flags
 //!   and variables. `library` has the public names of the library.
-//! - `unfinished`: the work that a release has left open goes on.
+//! - `unfinished`, `applications` and `alarms`: the work that a release has left open goes on.
 //! - `first` tests the upgrade from release 1, and `newer` the refusal of data from a later version.
 //! - `rolling` and `record` need the program of a release. `scripts/test-upgrade` and `scripts/add-release` run them.
 
+mod calls;
 mod stored;
 
+mod alarms;
+mod applications;
 mod first;
 mod library;
 mod newer;

@@ -5,11 +5,11 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::api::{Api, instant_ms};
-use crate::stored::{Standalone, Stored, check_no_error, check_whole, cluster, items, releases, run, use_stored_addresses};
+use crate::stored::{Standalone, Stored, check_no_error, check_whole, cluster, items, releases, releases_from, run, use_stored_addresses};
 use crate::wait::{eventually, now_ms};
 
-/// Other data of release 3, with fan-outs and odd names.
-const MORE: &str = "3-057aa17-more";
+/// Other data of releases, with fan-outs and odd names.
+const MORE: [&str; 2] = ["3-057aa17-more", "4-dd92af1-more"];
 
 /// Checks that the old jobs run and can be changed, and that a new one gets a new id.
 fn check_usable(api: &Api, said: &Value) {
@@ -89,16 +89,34 @@ fn a_cluster_opens_the_data_of_every_release() {
 }
 
 #[test]
-fn one_machine_opens_more_data_of_release_3() {
-    let stored = Stored::of(MORE);
-    let mut standalone = Standalone::with(&stored);
-    check_whole(&standalone.start(), &stored.said("standalone"));
-    check_no_error(&standalone.node);
+fn one_machine_opens_more_data_of_releases() {
+    for stored in MORE.map(Stored::of) {
+        let mut standalone = Standalone::with(&stored);
+        check_whole(&standalone.start(), &stored.said("standalone"));
+        check_no_error(&standalone.node);
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_cluster_opens_more_data_of_releases() {
+    for stored in MORE.map(Stored::of) {
+        let mut cluster = cluster();
+        let _lock = use_stored_addresses(&mut cluster);
+        stored.give_all(&cluster);
+        cluster.start_all();
+        cluster.wait_ready();
+        check_whole(&cluster.api_of(cluster.wait_leader()), &stored.said("cluster"));
+        for node in cluster.controllers.values_mut().chain(cluster.workers.values_mut()) {
+            check_no_error(node);
+            node.kill();
+        }
+    }
 }
 
 #[test]
 fn the_backup_of_every_release_is_restored_whole() {
-    for stored in releases().into_iter().skip(2).chain([MORE.to_owned()]).map(Stored) {
+    for stored in releases_from(3).into_iter().chain(MORE.map(str::to_owned)).map(Stored) {
         let mut standalone = Standalone::new();
         let mut restore = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
         restore.arg("restore").arg(stored.backup(standalone.node.dir()));

@@ -9,14 +9,13 @@ use serde_json::{Value, json};
 use crate::api::{Api, Row, instant};
 use crate::node::Node;
 use crate::postgres::binaries;
-use crate::stored::{BACKUP, SETTINGS, Standalone, cluster, items, old_program, run, sha256, use_stored_addresses};
+use crate::stored::{BACKUP, LISTS, Standalone, cluster, items, old_program, path_of, run, sha256, use_stored_addresses};
 use crate::surface::Surface;
-use crate::unfinished;
 use crate::wait::{eventually, now_ms};
+use crate::{alarms, applications, unfinished};
 
 /// Creates jobs, history and settings. Returns the last answers of the API. The jobs will run again in tests, so they must be harmless.
 fn fill(api: &Api) -> Value {
-    let tick = api.create(json!({"name": "tick", "schedule": "* * * * * *", "command": "echo tick $CHRONO_FLOW_SCHEDULED_AT"}));
     let jobs = [
         json!({
             "name": "Nächtlicher Bericht", "schedule": "30 2 * * *", "time_zone": "Europe/Berlin", "description": "two\nlines",
@@ -42,14 +41,24 @@ fn fill(api: &Api) -> Value {
         let answer = api.call(method, path, &[], Some(&body.to_string()));
         assert!(answer.status < 300, "{path}: {}", answer.text);
     }
+    let applications = applications::begin(api);
+    let alarms = alarms::begin(api);
+    let tick = api.create(json!({"name": "tick", "schedule": "* * * * * *", "command": "echo tick $CHRONO_FLOW_SCHEDULED_AT"}));
     let unfinished = unfinished::begin(api);
     eventually("it has fired", || (api.runs_of(&tick).iter().filter(|row| row.state == "succeeded").count() >= 3).then_some(()));
     api.patch(&tick, json!({"is_enabled": false}));
     eventually("only the retry is open", || (api.open_runs().len() == 1).then_some(()));
-    let mut said = json!({"unfinished": unfinished, "at": instant(now_ms())});
-    for list in ["jobs", "runs"].into_iter().chain(SETTINGS.map(|(list, _)| list)) {
-        said[list] = api.get(&format!("/{list}")).expect(200);
+    let mut said = json!({"applications": applications, "alarms": alarms, "unfinished": unfinished, "at": instant(now_ms())});
+    said["jobs"] = api.get("/jobs").expect(200);
+    said["runs"] = api.get("/runs?limit=10000").expect(200);
+    for (list, _, _) in LISTS {
+        said[list] = api.get(&path_of(list)).expect(200);
     }
+    let mut timers = Vec::new();
+    for job in items(&said["jobs"]) {
+        timers.extend_from_slice(items(&api.get(&format!("/jobs/{}/timers", job["id"])).expect(200)));
+    }
+    said["timers"] = timers.into();
     said["runs"].as_array_mut().unwrap().retain(|run| Row::read(run).is_final());
     let ids = items(&said["runs"]).iter().map(|run| run["id"].as_str().unwrap());
     said["output_sha256"] = Value::Object(ids.map(|id| (id.to_owned(), sha256(&api.output(id)).into())).collect());
@@ -79,7 +88,10 @@ fn the_data_and_the_list_of_a_release() {
     worker.add_flag("--label", "site=b");
     worker.start();
     unfinished::check_invited_worker(&api);
-    write("standalone.json", fill(&api));
+    let deliveries = applications::begin_sealed(&api);
+    let mut said = fill(&api);
+    said["deliveries"] = deliveries;
+    write("standalone.json", said);
     run(Command::new(&program).args(["--server", &standalone.address, "backup"]).arg(folder.path().join(BACKUP)));
     keep(&mut worker, folder.path());
     keep(&mut standalone.node, folder.path());

@@ -9,6 +9,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::api::{Api, instant_ms};
+use crate::clock::Clock;
 use crate::cluster::{Cluster, Options, unshared_address};
 use crate::node::Node;
 use crate::postgres::binaries;
@@ -18,12 +19,21 @@ use crate::wait::{eventually, now_ms};
 const KEEP_HISTORY: [&str; 2] = ["--history-days", "36500"];
 /// The addresses of the controllers in every stored cluster.
 const STORED_ADDRESSES: [&str; 3] = ["127.0.0.1:12001", "127.0.0.1:12002", "127.0.0.1:12003"];
-/// The lists of settings that a release may have, each with the field that names an item.
-pub const SETTINGS: [(&str, &str); 5] =
-    [("folders", "path"), ("targets", "name"), ("tokens", "id"), ("locks", "name"), ("calendars", "name")];
+/// The lists that a release may have besides jobs and runs. Each has the fields that name an item, and those that change by themselves.
+pub const LISTS: [(&str, &[&str], &[&str]); 9] = [
+    ("folders", &["path"], &[]),
+    ("targets", &["name"], &["waiting"]),
+    ("tokens", &["id"], &[]),
+    ("locks", &["name"], &[]),
+    ("calendars", &["name"], &[]),
+    ("policies", &["folder"], &["runs", "timers", "workers"]),
+    ("secrets", &["path"], &[]),
+    ("hooks", &["name"], &["url", "calls"]),
+    ("occurrences", &["job_id", "due_at", "key"], &["may_be_repaired"]),
+];
 pub const BACKUP: &str = "standalone.backup";
-/// Fields of a job that depend on the time, or are texts for people.
-const CHANGING: [&str; 3] = ["next_fire_at", "last_run", "in_words"];
+/// Fields that depend on the time, or are texts for people.
+const CHANGING: [&str; 4] = ["next_fire_at", "last_run", "in_words", "text"];
 
 pub fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/data").join(name)
@@ -35,6 +45,13 @@ pub fn releases() -> Vec<String> {
     let mut names: Vec<String> = files.filter_map(|file| Some(file.strip_suffix(".txt")?.to_owned())).collect();
     names.sort_by_key(|name| name.split('-').next().unwrap().parse::<u32>().unwrap());
     assert!(names.len() >= 2, "{names:?}");
+    names
+}
+
+/// The names of the release with this number, and of all later ones.
+pub fn releases_from(number: usize) -> Vec<String> {
+    let names = releases().split_off(number - 1);
+    assert!(!names.is_empty(), "release {number} is missing");
     names
 }
 
@@ -163,6 +180,13 @@ impl Standalone {
         api
     }
 
+    /// Starts it with a clock that shows this time.
+    #[track_caller]
+    pub fn start_at(&mut self, ms: i64) -> Api {
+        Clock::give(&mut self.node).set((ms - now_ms()) / 1_000);
+        self.start()
+    }
+
     /// Starts it. It must fail without a panic. Returns its log.
     #[track_caller]
     pub fn refusal(&mut self) -> String {
@@ -226,25 +250,46 @@ pub fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Checks that the API has the jobs, runs, output and settings that the release has shown.
+/// Checks that a list of the API has these items. `keys` are the fields that name an item. Returns the length of the list.
+#[track_caller]
+fn check_list(api: &Api, path: &str, keys: &[&str], old_items: &[Value]) -> usize {
+    let list = api.get(path).expect(200);
+    for old in old_items {
+        let name = format!("{path}[{}]", old[keys[0]]);
+        let is_same = |new: &&Value| keys.iter().all(|key| new[key] == old[key]);
+        let new = items(&list).iter().find(is_same).unwrap_or_else(|| panic!("{name} is missing in {list:#}"));
+        check_same(old, new, &name);
+    }
+    items(&list).len()
+}
+
+/// Whether the instant in this field has passed, or will during the test.
+fn is_past(item: &Value, field: &str) -> bool {
+    item[field].is_string() && instant_ms(&item[field]) < now_ms() + 60_000
+}
+
+/// The path at which the API returns all of a list.
+pub fn path_of(list: &str) -> String {
+    if list == "occurrences" { "/occurrences?limit=1000".to_owned() } else { format!("/{list}") }
+}
+
+/// Checks that the API has the jobs, runs, output, settings, results and timers that the release has shown.
 #[track_caller]
 pub fn check_whole(api: &Api, said: &Value) {
-    let check_list = |list: &str, key: &str, old: &mut dyn Iterator<Item = &Value>, query: &str| {
-        let now = api.get(&format!("/{list}{query}")).expect(200);
-        for old in old {
-            let path = format!("{list}[{}]", old[key]);
-            let new = items(&now).iter().find(|new| new[key] == old[key]).unwrap_or_else(|| panic!("{path} is missing in {now:#}"));
-            check_same(old, new, &path);
-        }
-        items(&now).len()
-    };
     assert!(!items(&said["jobs"]).is_empty() && !items(&said["runs"]).is_empty());
-    let jobs = check_list("jobs", "id", &mut items(&said["jobs"]).iter(), "");
+    let jobs = check_list(api, "/jobs", &["id"], items(&said["jobs"]));
     assert_eq!(jobs, items(&said["jobs"]).len(), "a deleted job stays deleted");
-    check_list("runs", "id", &mut items(&said["runs"]).iter(), "?limit=10000");
-    for (list, key) in SETTINGS.into_iter().filter(|(list, _)| said.get(list).is_some()) {
-        let has_expired = |item: &Value| item["expires_at"].is_string() && instant_ms(&item["expires_at"]) < now_ms() + 60_000;
-        check_list(list, key, &mut items(&said[list]).iter().filter(|item| !has_expired(item)), "");
+    check_list(api, "/runs?limit=10000", &["id"], items(&said["runs"]));
+    for (list, keys, changing) in LISTS {
+        let mut old_items = items(&said[list]).to_vec();
+        old_items.retain(|item| !is_past(item, "expires_at") && item["result"] != "open");
+        for item in &mut old_items {
+            item.as_object_mut().unwrap().retain(|field, _| !changing.contains(&field.as_str()));
+        }
+        check_list(api, &path_of(list), keys, &old_items);
+    }
+    for timer in items(&said["timers"]).iter().filter(|timer| !is_past(timer, "at")) {
+        check_list(api, &format!("/jobs/{}/timers", timer["job_id"]), &["key"], std::slice::from_ref(timer));
     }
     for run in items(&said["runs"]) {
         let id = run["id"].as_str().unwrap();

@@ -5,34 +5,13 @@
 use serde_json::{Map, Value, json};
 
 use crate::api::{Api, instant, instant_ms};
+use crate::calls::{job, send, start_flow, wait_state};
 use crate::clock::Clock;
-use crate::stored::{Standalone, Stored, check_no_error, check_same, items, releases};
+use crate::stored::{Standalone, Stored, check_no_error, check_same, items, releases_from};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 
 /// The retry and the moved fire are due after this time.
 const WAIT_S: i64 = 3_600;
-
-#[track_caller]
-fn send(api: &Api, method: &str, path: &str, body: Value) -> Value {
-    let answer = api.call(method, path, &[], Some(&body.to_string()));
-    assert!(answer.status < 300, "{path}: {}", answer.text);
-    answer.json()
-}
-
-#[track_caller]
-fn wait_state(api: &Api, path: &str, state: &str) -> Value {
-    eventually(&format!("{path} is {state}"), || Some(api.get(path).json()).filter(|found| found["state"] == state))
-}
-
-fn job(api: &Api, name: &str) -> Value {
-    api.get(&format!("/jobs/by-name/{}", name.replace('/', "%2F"))).expect(200)
-}
-
-/// Returns the path of the root's run.
-fn start_flow(api: &Api, root: &Value) -> String {
-    let run = send(api, "POST", &format!("/jobs/{}/run", root["id"]), json!({"flow": true}));
-    format!("/runs/{}", run["id"].as_str().unwrap())
-}
 
 /// Begins the work, with the program of a release. Returns its paths in the API, and the answers there.
 pub fn begin(api: &Api) -> Value {
@@ -113,7 +92,7 @@ fn check_moved_fire(api: &Api, window: &Value) {
 #[ignore = "needs libfaketime"]
 fn the_open_work_of_every_release_goes_on() {
     // Releases 1 and 2 have no flows and no calendars.
-    for stored in releases().into_iter().skip(2).map(Stored) {
+    for stored in releases_from(3).into_iter().map(Stored) {
         let said = stored.said("standalone");
         let work = &said["unfinished"];
         let mut standalone = Standalone::with(&stored);

@@ -8,7 +8,7 @@ resources:
 images:
   - name: chrono-flow
     newName: registry.example/chrono-flow
-    newTag: 0.4.0
+    newTag: 0.5.0
 
 # The URL of your PostgreSQL, 14 or later. These manifests don't include a database: use a managed service or an operator. The password
 # belongs in secrets/, not here.
