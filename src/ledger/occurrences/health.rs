@@ -63,6 +63,10 @@ impl Healths {
         Arc::make_mut(self.jobs.entry(job).or_default()).fail(undone);
     }
 
+    pub(crate) fn fail_first(&mut self, job: JobId, undone: Undone) {
+        Arc::make_mut(self.jobs.entry(job).or_default()).fail_first(undone);
+    }
+
     pub fn doubted(&self) -> impl Iterator<Item = JobId> {
         self.doubted.keys().copied()
     }

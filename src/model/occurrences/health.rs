@@ -178,17 +178,26 @@ impl JobHealth {
         self.undone.iter().any(|it| it.run == run && it.verdict.step == 0)
     }
 
+    /// Notes work that is not done. Its time may be counted already, as after a repair that has failed.
     pub fn fail(&mut self, new: Undone) {
         let due = new.times.last;
-        if self.done == Some(due) {
-            // A repeat has undone that success.
-            self.done = Some(due - 1);
+        let is_kept = self.undone.iter().any(|it| it.times.last == due);
+        if !is_kept && self.earlier.is_some_and(|earlier| earlier.contains(due)) {
+            self.undo_success(due);
+            self.fail_among_earlier(new);
+        } else {
+            self.fail_first(new);
         }
+    }
+
+    /// Notes work whose time is not among the `earlier` ones yet. So it counts even if many later times have failed before it.
+    pub fn fail_first(&mut self, new: Undone) {
+        let due = new.times.last;
+        self.undo_success(due);
         match self.undone.binary_search_by_key(&due, |it| it.times.last) {
             // A repair that leaves the work out does not end its failure.
             Ok(place) if self.undone[place].verdict.concern() == Concern::Failure && new.verdict.concern() != Concern::Failure => {}
             Ok(place) => self.undone[place] = Undone { times: self.undone[place].times, ..new },
-            Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => self.fail_among_earlier(new),
             Err(place) => self.undone.insert(place, new),
         }
         // Entries that stand for no due time must not push out those that do. The newest one keeps the trouble.
@@ -199,7 +208,14 @@ impl JobHealth {
         }
     }
 
-    /// A slow run can fail after many later times were missed. That must count, even if a repair then counts twice.
+    /// A repeat of the newest success can fail.
+    fn undo_success(&mut self, due: UnixMs) {
+        if self.done == Some(due) {
+            self.done = Some(due - 1);
+        }
+    }
+
+    /// Counts a failure if one of the `earlier` times was only missed. It may be another one, so a repair can count twice.
     fn fail_among_earlier(&mut self, new: Undone) {
         let may_be_new = self.earlier.is_some_and(|earlier| u64::from(self.earlier_failures) < earlier.count);
         if may_be_new && new.verdict.concern() == Concern::Failure && Some(new.times.last) > self.done {

@@ -225,7 +225,10 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
     world.workers.clear();
     assert_eq!(world.ledger.ended_sessions().count(), 1);
     world.edit(id, |spec| spec.command = Some("d".into()));
-    for level in 1..=7 {
+    for level in 1..=8 {
+        if level == 8 {
+            world.apply(vec![Command::Raise { level }]);
+        }
         if level == 7 {
             let commands = commands_of_level_7(&world.ledger, world.now);
             assert_frozen(&encode_entry(&commands), "entry-7");

@@ -46,6 +46,22 @@ fn assert_hanging_is_told(create: impl Fn(&mut World) -> JobId) {
     }
 }
 
+/// The ledger keeps only the newest failures, and a span of the others. Level 7 takes a failure within that span for one of them.
+#[test]
+fn a_slow_run_that_fails_after_many_later_ones_is_counted() {
+    for (level, expected) in [(7, 29), (8, 30)] {
+        let mut world = world(level);
+        let id = world.create(minutely("a", Overlap::Allow), HANGS);
+        world.run_to(DAY + 30 * 60_000 + 30_000);
+        let mut runs: Vec<Arc<OpenRun>> = world.ledger.open_runs_of(id).cloned().collect();
+        let slow = runs.remove(1);
+        for run in runs.iter().chain([&slow]) {
+            close(&mut world, run, RunState::Failed);
+        }
+        assert_eq!(world.ledger.health().failures(id), expected, "level {level}");
+    }
+}
+
 #[test]
 fn a_job_that_is_always_replaced_hangs() {
     assert_hanging_is_told(|world| world.create(minutely("a", Overlap::Replace), HANGS));

@@ -6,6 +6,7 @@ use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::occurrences::{Remark, Report};
 use crate::state::Ledger;
+use chrono_flow_model::level::LATE_FAILURES;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, UnixMs, Verdict};
 
@@ -101,7 +102,11 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     }
     // If this time is undone already, the ledger has seen all later successes.
     let is_known = ledger.health().of(work.job()).is_some_and(|health| health.left().any(|times| times.contains(work.due())));
-    ledger.work.health.fail(work.job(), work.undone());
+    if work.origin == Origin::Live && ledger.level() >= LATE_FAILURES {
+        ledger.work.health.fail_first(work.job(), work.undone());
+    } else {
+        ledger.work.health.fail(work.job(), work.undone());
+    }
     // A worker can bring a run of a lost ledger after later ones have succeeded.
     let is_brought_late = work.due() < ledger.founded_at() && !ledger.health().is_heir();
     if !is_known && (work.origin != Origin::Live || work.is_manual || is_brought_late) {
