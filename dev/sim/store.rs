@@ -117,6 +117,11 @@ impl State {
     }
 }
 
+/// Whether a new ledger marks the database before its import. This takes no random time, so that rare seeds keep their histories.
+fn is_mark(step: Step) -> bool {
+    (step.from, step.to) == (0, 1)
+}
+
 impl Kept {
     pub fn jobs(&self) -> impl Iterator<Item = &JobRecord> {
         self.jobs.values().map(|(_, job)| job).filter(|job| job.spec.is_some())
@@ -378,6 +383,9 @@ impl HistoryWriter for Client {
         self.call(|kept| Ok(kept.jobs().filter(|job| job.id > after).take(JOBS_AT_ONCE).cloned().map(Ok).collect())).await
     }
     async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
+        if is_mark(step) {
+            return self.lock().kept.record_changes(step, changes);
+        }
         self.call(|kept| kept.record_changes(step, changes)).await
     }
     async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
@@ -393,6 +401,9 @@ impl HistoryWriter for Client {
         self.call(|kept| kept.record_runs(step, batch)).await
     }
     async fn record_timers(&self, step: Step, batch: TimerBatch) -> Result<TimersWritten> {
+        if is_mark(step) {
+            return self.lock().kept.record_timers(step, batch);
+        }
         self.lock().lacks_timers = false;
         self.call(|kept| kept.record_timers(step, batch)).await
     }

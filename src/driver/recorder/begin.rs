@@ -12,8 +12,8 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::ClockApi;
 use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
-use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Reply};
-use chrono_flow_model::level::level_max;
+use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Lane, Ledger, Reply, TimerCommand};
+use chrono_flow_model::level::{TIMERS, level_max};
 use chrono_flow_model::settings::INVITED_WORKER;
 use chrono_flow_model::settings::UNREADABLE_JOBS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -21,7 +21,7 @@ use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{JobId, JobRecord};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{Claim, StoreError, StoredSettings};
+use chrono_flow_store::{Claim, Step, StoreError, StoredSettings, TimerBatch};
 
 use super::timers;
 
@@ -34,6 +34,8 @@ const LOOK: Duration = Duration::from_millis(50);
 const WATCH_EVERY: Duration = Duration::from_secs(5);
 /// The gap before the first id of a new job. The old ledger may have used ids that were never recorded.
 const ID_GAP: i64 = 1_000_000;
+/// Above the position 0 of a database that was only claimed, and below that of any change.
+const FIRST_POSITION: u64 = 1;
 
 pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
     let inner = engine.inner.clone();
@@ -100,6 +102,9 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     // At a lower level, the jobs would fire without their steps and calendars.
     let is_risen = inner.common_level().is_some_and(|common| inner.shared.current().level() >= common);
     anyhow::ensure!(is_risen || claim.newest_job == 0, "not all controllers have told their level");
+    if claim.newest_job > 0 && inner.shared.current().imported() == JobId(0) {
+        mark_database(inner).await?;
+    }
     let stored = inner.volatile.database.note(inner.store.settings().await)?;
     if !inner.shared.current().has_its_settings() && level_max() >= RECORDED_LEVEL {
         import_settings(inner, &stored).await?;
@@ -127,13 +132,38 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
     let watermark = inner.shared.current().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
     chunk.begin = Some(Begin { watermark, ..usual });
-    let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark + WORKERS_COME_MS) });
-    propose_all(inner, [Command::Import(chunk)].into_iter().chain(resume).collect()).await?;
+    let mut commands = vec![Command::Import(chunk)];
+    if stored.mark.is_some_and(|mark| !mark.is_on_hold) {
+        commands.push(Command::Resume { after: Some(usual.watermark + WORKERS_COME_MS) });
+    }
+    commands.extend(expect_mark(&inner.shared.ledger()));
+    propose_all(inner, commands).await?;
     finish(inner, claim);
     if !left_out.is_empty() {
         propose(inner, inner.put(UNREADABLE_JOBS, "", Some(some_names(&left_out).as_str()), &Default::default())?).await?;
     }
     Ok(())
+}
+
+/// Moves the lanes of jobs and timers to their first position, before the ledger reads them. An older copy that replaces the database
+/// later lacks this position, so the recorder writes both anew (PROTOCOL F6).
+async fn mark_database(inner: &EngineState) -> anyhow::Result<()> {
+    let step = Step { ledger: inner.shared.current().number(), from: 0, to: FIRST_POSITION };
+    inner.volatile.database.note(inner.store.record_changes(step, Vec::new()).await)?;
+    inner.volatile.database.note(inner.store.record_timers(step, TimerBatch::default()).await)?;
+    Ok(())
+}
+
+/// The commands after which the recorder expects the position that [`mark_database`] has written.
+fn expect_mark(ledger: &Ledger) -> Vec<Command> {
+    if ledger.imported() == JobId(0) {
+        return Vec::new();
+    }
+    let mut commands = vec![Command::Recorded { lane: Lane::Changes, up_to: FIRST_POSITION, without_output: Vec::new() }];
+    if ledger.level() >= TIMERS {
+        commands.push(Command::Timer(TimerCommand::Recorded { up_to: FIRST_POSITION }));
+    }
+    commands
 }
 
 async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow::Result<()> {
