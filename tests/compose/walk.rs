@@ -70,16 +70,10 @@ fn the_tour_of_the_documents_works_to_the_letter() {
     assert_eq!(docker(&["ps", "-a", "-q", "--filter", "name=chrono-"]), "");
 }
 
-/// `docker history` shows everything above the base image.
+/// `scripts/release --check` checks its size, with the program that users get.
 #[test]
 #[ignore = "needs Docker"]
-fn the_image_is_small_and_runs_without_privileges() {
-    let layers = docker(&["history", "--format", "{{.Size}}\t{{.CreatedBy}}", "--human=false", "chrono-flow"]);
-    let base = docker(&["history", "--format", "{{.Size}}", "--human=false", "debian:bookworm-slim"]);
-    let sum = |text: &str| -> u64 { text.lines().filter_map(|line| line.split('\t').next()?.parse::<u64>().ok()).sum() };
-    let above = sum(&layers) - sum(&base);
-    eprintln!("layers above the base: {:.1} MB\n{layers}", above as f64 / 1e6);
-    assert!(above <= 66_000_000, "{above} bytes above the base\n{layers}");
+fn the_image_runs_without_privileges() {
     let said = docker(&["run", "--rm", "--entrypoint", "sh", "chrono-flow", "-c", "id -u; touch /usr/local/bin/x 2>&1; cat /proc/1/comm"]);
     assert!(said.starts_with("10001\n") && said.contains("Permission denied"), "{said}");
     let version = docker(&["run", "--rm", "chrono-flow", "--version"]);
