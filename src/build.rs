@@ -1,4 +1,4 @@
-//! The build script: finds the commit of the sources. A wrong commit misleads, so in doubt there is none.
+//! The build script: tells the program its profile, and the commit of its sources. A wrong commit misleads, so in doubt there is none.
 
 use std::env;
 use std::io::{self, Write};
@@ -14,11 +14,13 @@ const SOURCES: [&str; 5] = ["Cargo.toml", "Cargo.lock", "src", "sql", "packaging
 fn main() -> io::Result<()> {
     let mut cargo = io::stdout();
     writeln!(cargo, "cargo::rerun-if-env-changed={VARIABLE}")?;
+    let profile = env::var("PROFILE").unwrap_or_default();
+    writeln!(cargo, "cargo::rustc-env=BUILT_WITH_PROFILE={profile}")?;
     let commit = match env::var(VARIABLE).ok().filter(|given| !given.is_empty()) {
         Some(given) if is_hash(&given) => given,
         Some(given) => return writeln!(cargo, "cargo::error={VARIABLE} is {given:?}; allowed: 7 or more hexadecimal digits of a commit"),
         // Otherwise each commit would rebuild all tests.
-        None if env::var("PROFILE").is_ok_and(|profile| profile == "debug") => String::new(),
+        None if profile == "debug" => String::new(),
         // Without this check, git would find a repository further up.
         None if !Path::new(".git").exists() => Some(OF_ARCHIVE).filter(|text| is_hash(text)).unwrap_or_default().to_owned(),
         // Somebody has imported the archive into another repository, and may have changed it there.

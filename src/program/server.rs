@@ -74,6 +74,9 @@ pub fn run() -> ExitCode {
         Ok(settings) => settings,
         Err(wrong) => return wrong_usage(&wrong),
     };
+    if env!("BUILT_WITH_PROFILE") == "debug" {
+        log::info!("this is a slow build for trying Chrono-Flow. For real work, install it: cargo install --locked --path .");
+    }
     notice.inspect(|notice| log::info!("{notice}"));
     if !matches!(config, Config::Worker(_)) {
         memory::prefer_speed();

@@ -1,4 +1,4 @@
-//! Every place that shows the version shows its commit, too.
+//! Every place that shows the version shows its commit, too. A build for trying says what it is.
 
 use crate::backups::Admin;
 use crate::server::{Place, eventually};
@@ -26,4 +26,13 @@ fn the_version_and_its_commit_are_shown_everywhere() {
     let said = admin.command("export CHRONO_FLOW_COMMIT=00c0ffe", "--version").output().unwrap();
     assert_eq!(String::from_utf8_lossy(&said.stdout), format!("chrono-flow {VERSION}\n"));
     assert!(String::from_utf8_lossy(&said.stderr).ends_with("\ncommit 00c0ffe\n"));
+}
+
+#[test]
+fn a_server_that_is_not_optimised_says_so_once() {
+    let place = Place::new();
+    let server = place.start();
+    let lines = server.log().iter().filter(|line| line.contains("build for trying")).count();
+    // `cargo test --release` tests an optimised program.
+    assert_eq!(lines, usize::from(env!("BUILT_WITH_PROFILE") == "debug"));
 }
