@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::assert_none;
-use crate::files::{Source, document, files, product_sources, root};
+use crate::files::{Source, all_sources, document, files, product_sources, root};
 
 /// The texts between backticks, without code blocks.
 fn quoted(text: &str) -> Vec<&str> {
@@ -96,12 +96,14 @@ fn the_tests_for_a_changed_module_exist() {
     let changed = product_sources().into_iter().map(|source| source.path);
     let listed = Command::new(root().join("scripts/test")).args(["--changed", "--list", "--"]).args(changed).output().unwrap();
     assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
+    let sources = all_sources();
+    let has = |file: String, text: String| sources.iter().any(|source| source.path.ends_with(&file) && source.text.contains(&text));
     let exists = |line: &&str| match line.split_once(' ') {
         Some((binary, test)) => {
             let (file, name) = test.split_once("::").unwrap();
-            fs::read_to_string(root().join(format!("tests/{binary}/{file}.rs"))).is_ok_and(|text| text.contains(&format!("fn {name}")))
+            has(format!("/{binary}/{file}.rs"), format!("fn {name}"))
         }
-        None => *line == "lib" || root().join("tests").join(line).join("main.rs").exists(),
+        None => *line == "lib" || has(format!("/{line}/main.rs"), String::new()),
     };
     let text = String::from_utf8(listed.stdout).unwrap();
     let missing: Vec<&str> = text.lines().filter(|line| !exists(line)).collect();

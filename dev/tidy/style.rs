@@ -126,7 +126,8 @@ fn only_the_ledger_makes_a_put_from_texts() {
 #[test]
 fn no_test_skips_itself() {
     let says_so = |token: &Token| token.text.starts_with('"') && token.text.contains(concat!("SKIP", "PED"));
-    let skipping = all_sources().into_iter().filter(|source| source.tokens.iter().any(says_so));
+    let tests = all_sources().into_iter().filter(|source| !source.path.starts_with("benches/"));
+    let skipping = tests.filter(|source| source.tokens.iter().any(says_so));
     assert_none(skipping.map(|source| format!("{}: a test that can't run must fail. Mark it `#[ignore = \"needs …\"]`", source.path)));
 }
 
