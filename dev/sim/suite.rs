@@ -347,6 +347,28 @@ fn a_clock_that_jumps_back_hides_no_fires_of_a_lost_ledger() {
     });
 }
 
+/// The new ledger has changed no job yet, so only its mark shows that the database is an older copy (PROTOCOL F6).
+#[test]
+fn a_new_ledger_notices_a_restore_before_its_first_change() {
+    without_faults(async |sim| {
+        sim.run_until(5_000).await;
+        sim.probe().await;
+        let older_copy = sim.store.lock().unwrap().kept.clone();
+        let probe = sim.job_named("probe").unwrap();
+        sim.write_job(probe.id, JobSpec { is_enabled: false, ..probe.spec });
+        sim.run_until(sim.now_ms + 5_000).await;
+        sim.found_anew();
+        sim.run_until(sim.now_ms + 10_000).await;
+        assert!(sim.job_named("probe").is_some_and(|probe| !probe.spec.is_enabled));
+
+        sim.store.lock().unwrap().restore(older_copy);
+        // The next leader claims the copy.
+        sim.crash(sim.leader().unwrap(), Loss::Everything, sim.now_ms + 3_000);
+        sim.run_until(sim.now_ms + 20_000).await;
+        sim.check_jobs();
+    });
+}
+
 /// Runs a test on five controllers, without random faults and without users.
 fn without_faults(test: impl AsyncFnOnce(&mut Sim)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");

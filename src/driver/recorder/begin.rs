@@ -13,7 +13,7 @@ use chrono_flow_engine::api::ClockApi;
 use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
 use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Lane, Ledger, Reply, TimerCommand};
-use chrono_flow_model::level::{TIMERS, level_max};
+use chrono_flow_model::level::{MARKED_IMPORTS, level_max};
 use chrono_flow_model::settings::INVITED_WORKER;
 use chrono_flow_model::settings::UNREADABLE_JOBS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -156,14 +156,14 @@ async fn mark_database(inner: &EngineState) -> anyhow::Result<()> {
 
 /// The commands after which the recorder expects the position that [`mark_database`] has written.
 fn expect_mark(ledger: &Ledger) -> Vec<Command> {
-    if ledger.imported() == JobId(0) {
+    // At a lower level, a leader that writes no mark may have begun the import.
+    if ledger.imported() == JobId(0) || ledger.level() < MARKED_IMPORTS {
         return Vec::new();
     }
-    let mut commands = vec![Command::Recorded { lane: Lane::Changes, up_to: FIRST_POSITION, without_output: Vec::new() }];
-    if ledger.level() >= TIMERS {
-        commands.push(Command::Timer(TimerCommand::Recorded { up_to: FIRST_POSITION }));
-    }
-    commands
+    vec![
+        Command::Recorded { lane: Lane::Changes, up_to: FIRST_POSITION, without_output: Vec::new() },
+        Command::Timer(TimerCommand::Recorded { up_to: FIRST_POSITION }),
+    ]
 }
 
 async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow::Result<()> {

@@ -63,8 +63,8 @@ impl Healths {
         Arc::make_mut(self.jobs.entry(job).or_default()).fail(undone);
     }
 
-    pub(crate) fn fail_first(&mut self, job: JobId, undone: Undone) {
-        Arc::make_mut(self.jobs.entry(job).or_default()).fail_first(undone);
+    pub(crate) fn fail_uncounted(&mut self, job: JobId, undone: Undone) {
+        Arc::make_mut(self.jobs.entry(job).or_default()).fail_uncounted(undone);
     }
 
     pub fn doubted(&self) -> impl Iterator<Item = JobId> {

@@ -186,12 +186,12 @@ impl JobHealth {
             self.undo_success(due);
             self.fail_among_earlier(new);
         } else {
-            self.fail_first(new);
+            self.fail_uncounted(new);
         }
     }
 
     /// Notes work whose time is not among the `earlier` ones yet. So it counts even if many later times have failed before it.
-    pub fn fail_first(&mut self, new: Undone) {
+    pub fn fail_uncounted(&mut self, new: Undone) {
         let due = new.times.last;
         self.undo_success(due);
         match self.undone.binary_search_by_key(&due, |it| it.times.last) {

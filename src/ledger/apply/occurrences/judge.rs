@@ -102,8 +102,9 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     }
     // If this time is undone already, the ledger has seen all later successes.
     let is_known = ledger.health().of(work.job()).is_some_and(|health| health.left().any(|times| times.contains(work.due())));
+    // Live work gets its first result here. The time of a repair or a backfill may be counted already.
     if work.origin == Origin::Live && ledger.level() >= LATE_FAILURES {
-        ledger.work.health.fail_first(work.job(), work.undone());
+        ledger.work.health.fail_uncounted(work.job(), work.undone());
     } else {
         ledger.work.health.fail(work.job(), work.undone());
     }
