@@ -46,27 +46,29 @@ phase() {
 
 # ---- Lints and tools
 
-install_tools() {
-  scripts/install-test-tools >"$logs/tools" 2>&1 || { cat "$logs/tools" && return 1; }
+# Runs a command, and shows its output only if it fails.
+quietly() {
+  local output=$logs/${1##*/}
+  "$@" >"$output" 2>&1 || { cat "$output" && return 1; }
 }
 
 prepare_base_images() {
   docker info >/dev/null || fail "the tests of compose.yaml need a Docker Engine that is running"
-  tests/compose/base-images
   # Any program will do: Docker installs the packages of the image now, and keeps that layer for the real one.
-  tests/compose/image /bin/true >/dev/null
+  tests/compose/base-images && tests/compose/image /bin/true >/dev/null
 }
 
-# The arguments are those of scripts/lint. The tools of all later phases are installed meanwhile.
-run_lints() {
+# Installs the tools of all later phases while clippy runs. The base images take minutes, so they are left to the background, and
+# check_packaging waits for them. The arguments are those of scripts/lint.
+lint_and_install() {
   [ "$(id -u)" = 0 ] || fail "these tests need root: they mount disks, cut networks and change users. Use a virtual machine"
   { cargo fmt --version && cargo clippy --version; } >/dev/null || fail "run: rustup component add rustfmt clippy"
-  start_in_background install_tools
+  start_in_background quietly scripts/install-test-tools
   local installing=$!
   cargo fmt --all --check
   cargo clippy --quiet --locked --all-targets -- -D warnings
   wait "$installing"
-  start_in_background prepare_base_images >"$logs/base-images" 2>&1
+  start_in_background quietly prepare_base_images
   preparing_images=$!
   scripts/lint "$@"
 }
@@ -81,7 +83,7 @@ build_image() {
 
 check_packaging() {
   CHRONO_FLOW_BINARY=$PWD/target/debug/chrono-flow packaging/check
-  wait "$preparing_images" || { cat "$logs/base-images" && return 1; }
+  wait "$preparing_images"
   build_image
 }
 
@@ -104,7 +106,7 @@ run_system_tests() {
   "${nextest[@]}" --profile ci --run-ignored only -E "($1) & not binary(sim)" 2>&1 | tee "$logs/system.log" | grep --line-buffered -vE '^ *PASS '
 }
 
-# Runs the simulation, packaging/check, and the system tests that match a filter. It needs run_lints first.
+# Runs the simulation, packaging/check, and the system tests that match a filter. It needs lint_and_install first.
 run_beyond_quick_tests() {
   local status=0
   phase "build all tests" cargo test --quiet --locked --no-run

@@ -71,6 +71,10 @@ fn docker_gets_every_file_that_the_program_includes() {
     for (manifest, _) in files("dev", "toml") {
         assert!(ignored.contains(&format!("!{manifest}\n")), "add {manifest} to .dockerignore");
     }
+    for bench in document("Cargo.toml").split("[[bench]]").skip(1) {
+        let table = bench.split("\n\n").next().unwrap();
+        assert!(table.contains("path = "), "Docker does not get the benches, so Cargo needs the path of each: {table}");
+    }
     for Source { path, product, .. } in product_sources() {
         for call in product.windows(4).filter(|call| matches!(call[0].text, "include_str" | "include_bytes")) {
             let included = root().join(&path).with_file_name(call[3].text.trim_matches('"'));
@@ -109,4 +113,19 @@ fn the_tests_for_a_changed_module_exist() {
     let missing: Vec<&str> = text.lines().filter(|line| !exists(line)).collect();
     assert!(missing.is_empty(), "scripts/changed names tests that don't exist: {missing:?}");
     assert!(text.lines().count() > 10, "scripts/changed finds too few tests:\n{text}");
+}
+
+/// If a module or a path in this table were renamed, CI would no longer prefer its suite after a change.
+#[test]
+fn the_slow_suites_name_what_is_there() {
+    let table = document(".ci/suites");
+    let mut missing = Vec::new();
+    for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let [_name, _seconds, binary, modules, code @ ..] = &words[..] else { panic!("a column is missing: {line}") };
+        let main = document(&format!("tests/{binary}/main.rs"));
+        missing.extend(modules.split(',').filter(|module| *module != "*" && !main.contains(&format!("mod {module};"))));
+        missing.extend(code.iter().filter(|path| !root().join(path).exists()));
+    }
+    assert!(missing.is_empty(), ".ci/suites names {missing:?}, which is not there");
 }

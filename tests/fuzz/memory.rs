@@ -22,6 +22,7 @@ fn count(bytes: isize) {
 }
 
 // SAFETY: all calls are passed on unchanged to the system's allocator.
+#[allow(clippy::undocumented_unsafe_blocks, reason = "the comment above covers each method")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);

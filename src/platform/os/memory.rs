@@ -59,6 +59,7 @@ fn is_of_mimalloc(block: *mut u8) -> bool {
 }
 
 // SAFETY: each method passes its arguments on, and a block returns to the allocator that it came from.
+#[allow(clippy::undocumented_unsafe_blocks, reason = "the comment above covers each method")]
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
