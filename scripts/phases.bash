@@ -89,7 +89,7 @@ check_packaging() {
 
 # The simulation only computes, and the system tests mostly wait. So it gets the time that they leave.
 start_simulation() {
-  start_in_background nice -n 19 "${nextest[@]}" --cargo-profile sim --test sim --profile background --run-ignored all \
+  start_in_background nice -n 19 "${nextest[@]}" --test sim --test protocol --profile background --run-ignored all \
     >"$logs/simulation.log" 2>&1
   simulating=$!
 }

@@ -67,7 +67,7 @@ impl Storm {
         format!(
             "{jobs}CHRONO_FLOW_SIM_FLOWS={} CHRONO_FLOW_SIM_CALENDARS={} \
              CHRONO_FLOW_SEED={seed} CHRONO_FLOW_STORM_MS={} CHRONO_FLOW_TROUBLES={} {focus}\
-             cargo test --profile sim --test sim suite::whatever -- --nocapture",
+             cargo test --test sim suite::whatever -- --nocapture",
             self.flows_every,
             self.calendars_every,
             self.ms,
