@@ -88,7 +88,9 @@ impl Drop for SmallMemory {
 #[test]
 #[ignore = "needs root"]
 fn when_memory_runs_out_many_small_commands_die_before_the_server_and_say_why() {
-    let (dir, port, memory) = (tempfile::tempdir().unwrap(), reserve_port("127.0.0.1"), SmallMemory::new(150 << 20));
+    // A command counts as larger by half of the memory. That must exceed the server, whose unoptimised code alone takes 100 MiB.
+    let memory = SmallMemory::new(400 << 20);
+    let (dir, port) = (tempfile::tempdir().unwrap(), reserve_port("127.0.0.1"));
     let address = port.local_addr().unwrap().to_string();
     let (mut server, api) =
         (Node::new("server", &dir.path().join("server"), vec!["--http-listen".into(), address.clone()]), Api::new(&address));
@@ -97,7 +99,7 @@ fn when_memory_runs_out_many_small_commands_die_before_the_server_and_say_why() 
         fs::write(memory.0.join("cgroup.procs"), pid.as_raw_nonzero().to_string()).unwrap();
     }
     // Each of them is smaller than the server. It waits for a reader that never reads.
-    let small = api.put(json!({"name": "small", "overlap": "allow", "command": "sleep 0.2; exec dd if=/dev/zero bs=8M count=1 of=$PIPE",
+    let small = api.put(json!({"name": "small", "overlap": "allow", "command": "sleep 0.2; exec dd if=/dev/zero bs=20M count=1 of=$PIPE",
         "env": {"PIPE": dir.path().join("pipe")}}));
     assert!(std::process::Command::new("mkfifo").arg(dir.path().join("pipe")).status().unwrap().success());
     let _reader = fs::File::options().read(true).write(true).open(dir.path().join("pipe")).unwrap();
