@@ -347,7 +347,7 @@ fn a_clock_that_jumps_back_hides_no_fires_of_a_lost_ledger() {
     });
 }
 
-/// The new ledger has changed no job yet, so only its mark shows that the database is an older copy (PROTOCOL F6).
+/// The new ledger has recorded no change yet, so only its mark shows that the database is an older copy (PROTOCOL F6).
 #[test]
 fn a_new_ledger_notices_a_restore_before_its_first_change() {
     without_faults(async |sim| {
@@ -364,7 +364,9 @@ fn a_new_ledger_notices_a_restore_before_its_first_change() {
         sim.store.lock().unwrap().restore(older_copy);
         // The next leader claims the copy.
         sim.crash(sim.leader().unwrap(), Loss::Everything, sim.now_ms + 3_000);
-        sim.run_until(sim.now_ms + 20_000).await;
+        sim.run_until(sim.now_ms + 10_000).await;
+        sim.change(sim.leader().unwrap(), JobChange::Create(JobSpec::new("next", "@yearly", "30 0 0")));
+        sim.run_until(sim.now_ms + 10_000).await;
         sim.check_jobs();
     });
 }
