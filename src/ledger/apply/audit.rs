@@ -138,35 +138,20 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Request;
-    use chrono_flow_model::UnixMs;
 
     #[test]
-    fn records_and_targets_survive_a_snapshot_and_only_targets_change_the_settings() {
+    fn records_and_settings_count_with_their_bytes_while_they_are_kept() {
         let mut ledger = Ledger::default();
-        let mut apply = |command: &dyn Fn(Request) -> Command| {
-            let (before, request) = (ledger.clone(), Request { id: uuid::Uuid::from_u128(ledger.applied().into()), is_named: false });
-            ledger.apply(ledger.applied() + 1, vec![command(request)], &mut Vec::new());
-            let read = Ledger::decode(&ledger.encode()).unwrap();
-            assert_eq!(read, ledger);
-            let all = read.audit.as_settings().chain(read.settings.clone().into_iter().map(|((kind, key), text)| (kind, key, text)));
-            assert_eq!(read.configured_bytes, all.map(|(kind, key, text)| setting_bytes(&kind, &key, &text)).sum::<u64>());
-            (read.audit().count(), read.audit_newest().0, read.has_targets(), before.settings == ledger.settings)
-        };
-        let audit = |request| {
-            let (actor, address, action, object) = Default::default();
-            Command::Audit(Box::new(Audit { request, at: UnixMs(0), actor, address, action, object }))
-        };
-        let put = |request, value: Option<&str>| Command::Put {
-            request,
-            kind: TARGET.name.into(),
-            key: "a".into(),
-            value: value.map(Into::into),
-        };
-        apply(&|_| Command::Raise { level: 3 });
-        assert_eq!([(); 2].map(|()| apply(&audit)), [(1, 1, false, true), (2, 2, false, true)]);
-        assert_eq!(["{}", "{ }"].map(|text| apply(&|request| put(request, Some(text)))), [(2, 2, true, false); 2]);
-        assert_eq!(apply(&|_| Command::ForgetAudit { up_to: 1 }), (1, 2, true, true));
-        assert_eq!([(); 2].map(|()| apply(&|request| put(request, None))), [(1, 2, false, false), (1, 2, false, true)]);
+        let record = format!("{:0DIGITS$}", 1);
+        let places = [(AUDIT_RECORD.name, record.as_str()), (AUDIT_NEWEST.name, ""), (TARGET.name, "a")];
+        for text in [Some("{}"), Some("{ }"), None, None] {
+            for (kind, key) in places {
+                ledger.store(kind, key, text.map(Arc::from));
+                let settings = ledger.settings.clone().into_iter().map(|((kind, key), text)| (kind, key, text));
+                let all = ledger.audit.as_settings().chain(settings);
+                assert_eq!(ledger.configured_bytes, all.map(|(kind, key, text)| setting_bytes(&kind, &key, &text)).sum::<u64>());
+            }
+        }
+        assert_eq!(ledger.configured_bytes, 0);
     }
 }

@@ -92,26 +92,3 @@ impl Ledger {
         Reply::Done
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Command, Definition};
-    use chrono_flow_model::{JobSpec, UnixMs};
-
-    #[test]
-    fn of_jobs_with_the_same_name_the_first_is_imported() {
-        let mut ledger = Ledger::default();
-        for (first, names) in [(1, ["a", "b", "b", "c", "a"]), (6, ["c", "d", "d", "e", "b"])] {
-            let job = |(id, name)| {
-                let (at, definition) = (UnixMs(0), Definition::of(&JobSpec::new(name, "@daily", "true"), None).unwrap());
-                Imported { id: JobId(id), revision: 1, created_at: at, updated_at: at, effective_from: at, definition }
-            };
-            let import =
-                Import { after: JobId(first - 1), up_to: JobId(first + 4), jobs: (first..).zip(names).map(job).collect(), begin: None };
-            ledger.apply(first as u64, vec![Command::Import(import)], &mut Vec::new());
-        }
-        let jobs = ledger.jobs_after(JobId(0)).map(|job| (job.head().id.0, job.head().name));
-        assert_eq!(Vec::from_iter(jobs), [(1, "a"), (2, "b"), (4, "c"), (7, "d"), (9, "e")]);
-    }
-}

@@ -125,22 +125,3 @@ impl Ledger {
         Reply::Done
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_invitation_lists_the_workers_that_joined_by_it_and_were_not_revoked() {
-        let mut ledger = Ledger::default();
-        let invitation = Invitation { worker: "w-*".into(), uses_left: 3, expires_at: UnixMs(9), ..Invitation::default() };
-        ledger.keep(INVITATION.name, "hash", serde_json::to_string(&invitation).ok());
-        let (one, other) = (WorkerId("w-1".into()), WorkerId("w-2".into()));
-        for worker in [&one, &other] {
-            assert_eq!(ledger.join(UnixMs(1), "hash".into(), worker, "key".into()), Reply::Done);
-        }
-        let revoked = InvitedWorker { key: None, ..ledger.invited_worker(&one).unwrap() };
-        ledger.keep(INVITED_WORKER.name, &one.0, serde_json::to_string(&revoked).ok());
-        assert_eq!(ledger.invitations_with_workers(), [(Invitation { uses_left: 1, ..invitation }, vec![other])]);
-    }
-}

@@ -3,6 +3,7 @@
 
 mod calendars;
 mod changes;
+mod commands;
 mod containers;
 mod deadlines;
 mod driver;
