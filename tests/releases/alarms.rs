@@ -96,7 +96,7 @@ pub fn begin(api: &Api) -> Value {
 #[test]
 #[ignore = "needs libfaketime"]
 fn the_alarms_of_every_release_stay_open_until_their_work_is_done() {
-    for stored in releases_from(4).into_iter().map(Stored) {
+    for stored in releases_from(4).into_iter().map(Stored::of) {
         let said = stored.said("standalone");
         let alarms = &said["alarms"];
         let mut standalone = Standalone::with(&stored);

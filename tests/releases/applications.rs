@@ -1,4 +1,4 @@
-//! What an application has stored with a release goes on working: timers, a hook, a secret, a policy, typed parameters and a container job.
+//! The stored timers, hook, secret, policy, typed parameters and container job of a release go on working.
 
 use serde_json::{Value, json};
 
@@ -97,7 +97,7 @@ fn check_failed_timer(api: &Api) {
 #[test]
 #[ignore = "needs libfaketime"]
 fn the_timers_hooks_and_secrets_of_every_release_go_on() {
-    for stored in releases_from(4).into_iter().map(Stored) {
+    for stored in releases_from(4).into_iter().map(Stored::of) {
         let said = stored.said("standalone");
         let soon = &said["applications"]["soon"];
         let mut standalone = Standalone::with(&stored);

@@ -13,7 +13,7 @@ use crate::wait::eventually;
 const JOURNAL: &str = "worker/journal-0000000001";
 
 fn of_last_release() -> Standalone {
-    Standalone::with(&Stored(releases().pop().unwrap()))
+    Standalone::with(&Stored::of(releases().pop().unwrap()))
 }
 
 #[track_caller]

@@ -57,7 +57,7 @@ fn check_past(api: &Api, said: &Value) {
 fn one_machine_opens_the_data_of_every_release() {
     for release in releases() {
         eprintln!("release {release}");
-        let stored = Stored(release);
+        let stored = Stored::of(release);
         let (mut standalone, said) = (Standalone::with(&stored), stored.said("standalone"));
         let api = standalone.start();
         check_whole(&api, &said);
@@ -74,7 +74,7 @@ fn one_machine_opens_the_data_of_every_release() {
 fn a_cluster_opens_the_data_of_every_release() {
     for release in releases() {
         eprintln!("release {release}");
-        let (stored, mut cluster) = (Stored(release), cluster());
+        let (stored, mut cluster) = (Stored::of(release), cluster());
         let (_lock, said) = (use_stored_addresses(&mut cluster), stored.said("cluster"));
         stored.give_all(&cluster);
         cluster.start_all();
@@ -90,7 +90,7 @@ fn a_cluster_opens_the_data_of_every_release() {
 
 #[test]
 fn one_machine_opens_more_data_of_releases() {
-    for stored in MORE.map(Stored::of) {
+    for stored in MORE.into_iter().map(Stored::of) {
         let mut standalone = Standalone::with(&stored);
         check_whole(&standalone.start(), &stored.said("standalone"));
         check_no_error(&standalone.node);
@@ -100,7 +100,7 @@ fn one_machine_opens_more_data_of_releases() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_cluster_opens_more_data_of_releases() {
-    for stored in MORE.map(Stored::of) {
+    for stored in MORE.into_iter().map(Stored::of) {
         let mut cluster = cluster();
         let _lock = use_stored_addresses(&mut cluster);
         stored.give_all(&cluster);
@@ -116,7 +116,7 @@ fn a_cluster_opens_more_data_of_releases() {
 
 #[test]
 fn the_backup_of_every_release_is_restored_whole() {
-    for stored in releases_from(3).into_iter().chain(MORE.map(str::to_owned)).map(Stored) {
+    for stored in releases_from(3).into_iter().chain(MORE.map(str::to_owned)).map(Stored::of) {
         let mut standalone = Standalone::new();
         let mut restore = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
         restore.arg("restore").arg(stored.backup(standalone.node.dir()));

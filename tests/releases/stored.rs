@@ -78,23 +78,22 @@ pub fn sha256(text: &str) -> String {
     Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An archive of stored data.
-pub struct Stored(pub String);
+/// An archive of stored data, unpacked.
+pub struct Stored(tempfile::TempDir);
 
 impl Stored {
-    pub fn of(name: &str) -> Stored {
-        Stored(name.to_owned())
-    }
-
-    fn tar(&self) -> Command {
-        let mut tar = Command::new("tar");
-        tar.args(["--no-same-owner", "--no-anchored", "-xzf"]).arg(data(&format!("{}.tar.gz", self.0)));
-        tar
+    pub fn of(name: impl AsRef<str>) -> Stored {
+        let (archive, folder) = (data(&format!("{}.tar.gz", name.as_ref())), tempfile::tempdir().unwrap());
+        run(Command::new("tar").args(["--no-same-owner", "-xzf"]).arg(archive).arg("-C").arg(folder.path()));
+        Stored(folder)
     }
 
     fn read(&self, file: &str) -> String {
-        // Workers have a `cluster.json`, too.
-        run(self.tar().args(["--exclude=worker-1", "--exclude=invited", "--to-stdout", file]))
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+
+    fn copy(&self, name: &str, to: &Path) {
+        run(Command::new("cp").arg("-a").arg(self.0.path().join(name)).arg(to));
     }
 
     /// The last answers of the release's API: of `standalone`, or of `cluster`.
@@ -105,13 +104,12 @@ impl Stored {
     /// Replaces the data directory of the node.
     pub fn give(&self, node: &Node) {
         let _ = fs::remove_dir_all(node.data_dir());
-        run(self.tar().arg("-C").arg(node.dir()).arg(&node.name));
-        fs::rename(node.dir().join(&node.name), node.data_dir()).unwrap();
+        self.copy(&node.name, &node.data_dir());
     }
 
     /// Writes the backup of the one machine into the folder. Releases 1 and 2 have none.
     pub fn backup(&self, folder: &Path) -> PathBuf {
-        run(self.tar().arg("-C").arg(folder).arg(BACKUP));
+        self.copy(BACKUP, folder);
         folder.join(BACKUP)
     }
 

@@ -92,7 +92,7 @@ fn check_moved_fire(api: &Api, window: &Value) {
 #[ignore = "needs libfaketime"]
 fn the_open_work_of_every_release_goes_on() {
     // Releases 1 and 2 have no flows and no calendars.
-    for stored in releases_from(3).into_iter().map(Stored) {
+    for stored in releases_from(3).into_iter().map(Stored::of) {
         let said = stored.said("standalone");
         let work = &said["unfinished"];
         let mut standalone = Standalone::with(&stored);
