@@ -4,19 +4,20 @@ use std::time::{Duration, Instant};
 
 /// If something takes longer, it hangs.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// The pause between two checks.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// The pause between two checks is a tenth of the wait so far, within these limits. Each check is work for the server under test.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Calls `look` until it returns something.
 #[track_caller]
 pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + PATIENCE;
+    let began = Instant::now();
     loop {
         if let Some(seen) = look() {
             return seen;
         }
-        assert!(Instant::now() < until, "this did not happen in {PATIENCE:?}: {what}");
-        std::thread::sleep(LOOK_AGAIN);
+        assert!(began.elapsed() < PATIENCE, "this did not happen in {PATIENCE:?}: {what}");
+        std::thread::sleep((began.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 
