@@ -65,12 +65,13 @@ fn a_crash_at_any_step_of_a_launch_neither_loses_nor_duplicates_a_fire() {
     cluster.start_all();
     cluster.wait_ready();
     let mut work = Work::start(&cluster);
-    work.add(&cluster, "edited", 1, "w end", json!({}));
     wait_until_ms(now_ms() + QUIET_MS);
     for place in failpoint::NAMES {
         if *place == "worker-after-revoked" {
             // The change waits until the worker has reported that the run did not start.
             let (name, api) = ("worker-1", cluster.api());
+            // Without the selector, the other worker could get every run that a pause meets.
+            work.add(&cluster, "edited", 1, "w end", json!({"worker_selector": {"worker": name}}));
             tell(&cluster.workers[name], place);
             eventually("something is taken back from it", || {
                 // After quick changes, no run is on its way.
