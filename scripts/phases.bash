@@ -52,8 +52,9 @@ quietly() {
   "$@" >"$output" 2>&1 || { cat "$output" && return 1; }
 }
 
+check_docker() { docker info >/dev/null || fail "the tests of compose.yaml need a Docker Engine that is running"; }
+
 prepare_base_images() {
-  docker info >/dev/null || fail "the tests of compose.yaml need a Docker Engine that is running"
   # Any program will do: Docker installs the packages of the image now, and keeps that layer for the real one.
   tests/compose/base-images && tests/compose/image /bin/true >/dev/null
 }
@@ -68,6 +69,7 @@ lint_and_install() {
   cargo fmt --all --check
   cargo clippy --quiet --locked --all-targets -- -D warnings
   wait "$installing"
+  check_docker
   start_in_background quietly prepare_base_images
   preparing_images=$!
   scripts/lint "$@"
