@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::assert_none;
-use crate::files::{Source, document, files, is_unit_test, product_sources};
+use crate::files::{Source, all_sources, document, files, is_unit_test, product_sources};
 use crate::imports::{self, Import, library};
 use crate::tokens::{self, is_in_word};
 
@@ -30,6 +30,14 @@ fn plain_cargo_test_runs_the_tests_of_every_crate() {
     // As a default member, dev/support would turn on the hooks in a plain build.
     let missing = folders.filter(|folder| folder != "dev/support" && !listed.contains(&format!("\"{folder}\"")));
     assert_none(missing.map(|folder| format!("Cargo.toml: add {folder} to default-members")));
+}
+
+/// scripts/test finds the suites by their main.rs, so it would not run a single file.
+#[test]
+fn each_suite_is_a_folder() {
+    let is_single_file = |path: &str| matches!(Vec::from_iter(path.split('/'))[..], ["tests", _] | ["src", _, "tests", _]);
+    let singles = all_sources().into_iter().filter(|source| is_single_file(&source.path));
+    assert_none(singles.map(|source| format!("{}: make it the main.rs of a folder", source.path)));
 }
 
 /// The circles between the entries (files and subfolders) of each folder, with one import for each step.
