@@ -365,6 +365,7 @@ fn a_new_ledger_notices_a_restore_before_its_first_change() {
         // The next leader claims the copy.
         sim.crash(sim.leader().unwrap(), Loss::Everything, sim.now_ms + 3_000);
         sim.run_until(sim.now_ms + 10_000).await;
+        // The recorder compares the positions when it writes.
         sim.change(sim.leader().unwrap(), JobChange::Create(JobSpec::new("next", "@yearly", "30 0 0")));
         sim.run_until(sim.now_ms + 10_000).await;
         sim.check_jobs();
