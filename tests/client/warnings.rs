@@ -26,6 +26,7 @@ fn cases() -> Value {
         ["password_in_command", {"command": "PGPASSWORD=a pg_dump"}, {"command": "pg_dump", "env": {"PGPASSWORD": {"secret": "db"}}}],
         ["carriage_return", {"command": "a\r\n"}, {"command": "a\n"}],
         ["parameter_in_path", {"command": "purge /customers/$C", "parameters": {"C": null}}, {"parameters": {"C": "test"}}],
+        ["parameter_chooses_code", {"command": "x", "parameters": {"BASH_ENV": "a"}}, {"parameters": {"BASH_ENV": {"choices": ["a"]}}}],
         ["secret_as_text", {"http": request(json!({"A": "{secret: a}"}))}, {"http": request(json!({"A": {"secret": "a"}}))}],
         ["proxy_unused", {"http": request(json!({})), "env": {"HTTPS_PROXY": "a:1"}}, {"env": {"http_proxy": "a:1"}}],
         ["not_expanded", {"http": {"url": "http://a/${CHRONO_FLOW_DATE}"}}, {"http": expanded("${CHRONO_FLOW_DATE}")}],
@@ -70,11 +71,12 @@ fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence()
         let [warning] = &created["warning_details"].as_array().unwrap_or_else(|| panic!("{code}"))[..] else { panic!("{created}") };
         let sentence = format!("{} {} [{code}]", warning["text"].as_str().unwrap(), warning["remedy"].as_str().unwrap());
         assert_eq!(created["warnings"], json!([sentence]));
+        let strict = if code == "parameter_chooses_code" { "--strict=all" } else { "--strict" };
         let said = |job: &Value| {
             let (files, page) = (format!("{OTHERS}---\n{job}"), format!("/ui/jobs/{}", created["id"]));
             let planned = admin.shell.run_with_input(&["apply", "-f", "-"], &files);
             assert_eq!(planned.code, 0, "{}", planned.err);
-            let checked = admin.shell.run_with_input(&["check", "-f", "-", "--strict"], &files);
+            let checked = admin.shell.run_with_input(&["check", "-f", "-", strict], &files);
             let [shown, resumed] = ["show", "resume"].map(|verb| admin.shell.run(&["job", verb, "a"]).err);
             let texts = [planned.err, checked.out, shown, resumed, admin.shell.ok(&["why", "a", "now"])];
             let pasted = form_urlencoded::Serializer::new(String::new()).extend_pairs([("format", "documents"), ("text", &files)]).finish();
@@ -92,6 +94,19 @@ fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence()
         api.delete(&api.get("/jobs/by-name/a").json());
     }
     has(&admin.shell.fails(1, &["job", "create", "b", "--command", "x", "--ignore-warning", "pipes"]), &["pipe_hides_failure"]);
+}
+
+#[test]
+fn only_strict_all_fails_for_a_warning_that_release_4_lacked() {
+    let teams = Teams::start();
+    let check = |flag: &str, job: &str| teams.admin().shell.run_with_input(&["check", flag, "-f", "-"], job);
+    for name in ["PATH", "LD_PRELOAD", "BASH_ENV"] {
+        let job = format!("{{name: a, command: x, parameters: {{{name}: /srv}}}}");
+        has(&check("--strict", &job).out, &[name, "[parameter_chooses_code]"]);
+        assert_eq!([check("--strict", &job).code, check("--strict=all", &job).code], [0, 1]);
+    }
+    assert_eq!(check("--strict=all", "{name: a, command: pg_dump a | gzip}").code, 1);
+    assert_eq!(check("--strict=all", "{name: a, command: x, parameters: {ENV: prod}}").code, 0);
 }
 
 #[test]

@@ -4,7 +4,8 @@
 //! - `times`: those in a schedule. `ties`: those in `after` and `needs`. `settings`: those in grants and targets.
 //! - `deadline`: those in `notify.finish_by`. `secrets`: unknown names, and users that teams share.
 //! - `last_success`: uses of `CHRONO_FLOW_LAST_SUCCESS_AT` where it has no value.
-//! - `parameters`: one that may be missing in a path. `expansion`: those of a request. `container`: those of an image and its arguments.
+//! - `parameters`: one that may be missing in a path, or that chooses code.
+//! - `expansion`: those of a request. `container`: those of an image and its arguments.
 //!
 //! A warning that is mostly wrong teaches people to ignore all. So in doubt, a check says nothing. No warning repeats a secret.
 
@@ -36,6 +37,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     let mut all = action::warnings(spec);
     all.extend(action::idle_hides_failure(spec));
     all.extend(parameters::in_path(spec));
+    all.extend(parameters::choose_code(spec));
     all.extend(expansion::warning(spec));
     all.extend(container::warnings(spec));
     all.extend(secrets::unknown(spec, around));

@@ -1,9 +1,32 @@
-//! A parameter that may be missing where the command needs it: `rm -r /customers/$CUSTOMER`.
+//! A parameter that may be missing where the command needs it, as in `rm -r /customers/$CUSTOMER`, and one that chooses the code of a run.
 
-use chrono_flow_model::{Code, JobSpec, Warning};
+use chrono_flow_model::{Code, EnvValue, JobSpec, Warning};
 
 use super::action::is_for_shell;
 use super::script::{self, program};
+
+/// The variables by which a shell, the loader or an interpreter finds code to run.
+const CODE_VARIABLES: &str = "PATH BASH_ENV ZDOTDIR SHELLOPTS PS4 LD_PRELOAD LD_LIBRARY_PATH LD_AUDIT GCONV_PATH PYTHONPATH PYTHONHOME \
+    PYTHONUSERBASE PERL5OPT PERL5LIB PERLLIB RUBYOPT RUBYLIB NODE_OPTIONS NODE_PATH CLASSPATH JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS \
+    _JAVA_OPTIONS PHPRC PHP_INI_SCAN_DIR LUA_INIT LUA_PATH DOTNET_STARTUP_HOOKS GIT_SSH GIT_SSH_COMMAND GIT_EXEC_PATH";
+
+pub fn choose_code(spec: &JobSpec) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    // A request runs no program.
+    if spec.http.is_some() {
+        return warnings;
+    }
+    for parameter in spec.declared().iter() {
+        let name = parameter.name;
+        let has_choices = parameter.rule.is_some_and(|rule| !rule.choices.is_empty());
+        let is_replaced = spec.env.get(name).is_some_and(EnvValue::is_secret);
+        if CODE_VARIABLES.split(' ').any(|known| known == name) && !has_choices && !is_replaced {
+            let text = format!("The parameter `{name}` tells programs which code to load. Whoever may start the job can run other code.");
+            warnings.push(Code::ParameterChoosesCode.warn(text, "Give it `choices`, or another name.").at("parameters"));
+        }
+    }
+    warnings
+}
 
 pub fn in_path(spec: &JobSpec) -> Option<Warning> {
     let always_set: &[&str] = if spec.container.is_some() { &["HOME", "PATH"] } else { &["HOME", "USER", "LOGNAME", "PATH"] };

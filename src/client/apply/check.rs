@@ -10,6 +10,7 @@ use chrono_flow_api::documents::review::offline::{self, Findings};
 use chrono_flow_api::documents::review::schema;
 use chrono_flow_model::input::tree::Place;
 use chrono_flow_model::schedule::Schedule;
+use chrono_flow_model::{Code, Warning};
 
 use super::files;
 
@@ -37,7 +38,11 @@ pub fn check(screen: &Screen, command: &Check) -> Outcome {
         screen.flush()?;
         note(format_args!("Documents: {}. Errors: {}. Warnings: {}.", documents.read.len(), errors.len(), warnings.len()));
     }
-    Ok(u8::from(!errors.is_empty() || command.strict && !warnings.is_empty()))
+    Ok(u8::from(!errors.is_empty() || warnings.iter().any(|(_, warning)| fails_for(command, warning))))
+}
+
+fn fails_for(command: &Check, warning: &Warning) -> bool {
+    command.strict_all || command.strict && Code::all().any(|code| code.is_strict() && warning.is(code))
 }
 
 pub fn schema(screen: &Screen) -> Outcome {

@@ -110,9 +110,14 @@ pub struct Check {
     /// A YAML or JSON file with documents, a folder with such files, or `-` for standard input. Repeatable.
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Exit with code 1 for warnings, too.
-    #[arg(long)]
+    /// Exit with code 1 for the warnings that version 0.4.0 had, too. `--strict=all`: for every warning.
+    #[arg(long, value_name = "all", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true, required = false,
+        default_value = "off", default_missing_value = "released", hide_default_value = true, value_parser = is_strict)]
     pub strict: bool,
+    /// Set by `--strict=all`. The type of `strict` is released.
+    #[doc(hidden)]
+    #[arg(long, hide = true, default_value_if("strict", "all", "true"))]
+    pub strict_all: bool,
     /// Leave out the warnings with this code. Repeatable.
     #[arg(long, value_name = "CODE", value_delimiter = ',', hide_possible_values = true,
         value_parser = clap::builder::PossibleValuesParser::new(Code::all().map(Code::name)))]
@@ -120,6 +125,14 @@ pub struct Check {
     /// The time zone of jobs that don't name one, as the server's --default-time-zone.
     #[arg(long, value_name = "ZONE", default_value = "UTC")]
     pub time_zone: String,
+}
+
+fn is_strict(text: &str) -> Result<bool, &'static str> {
+    match text {
+        "off" => Ok(false),
+        "released" | "all" => Ok(true),
+        _ => Err("write `--strict` or `--strict=all`"),
+    }
 }
 
 /// Refuses an empty name, because an unset variable in a script must not delete all jobs.

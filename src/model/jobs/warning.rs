@@ -7,7 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-/// The names never change, because jobs store them in `ignore_warnings`.
+/// The names never change, because jobs store them in `ignore_warnings`. Add a new code at the end of its group: see [`Code::is_strict`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum Code {
@@ -56,6 +56,8 @@ pub enum Code {
     JobResumed,
     ImportedBefore,
     MayRunTwice,
+    StepRefusesValues,
+    ParameterChoosesCode,
     // From here on, the codes are not about a job.
     OddYaml,
     FileNotRead,
@@ -82,6 +84,8 @@ pub enum Code {
     LabelsDiffer,
     NoWorker,
     OnHold,
+    ShortSecret,
+    TargetSecretOpen,
 }
 
 impl Code {
@@ -96,6 +100,12 @@ impl Code {
     /// Whether a job can silence it.
     pub fn is_of_job(self) -> bool {
         self < Code::OddYaml
+    }
+
+    /// Whether a plain `check --strict` fails for it. Only the codes of release 4 do, so that an upgrade breaks nobody's CI. Later ones
+    /// need `--strict=all`. For the same reason, a new kind of mistake gets a new code.
+    pub fn is_strict(self) -> bool {
+        self <= Code::MayRunTwice || (Code::OddYaml..=Code::OnHold).contains(&self)
     }
 
     /// `text` and `remedy` are whole sentences.
