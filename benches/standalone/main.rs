@@ -9,6 +9,7 @@ mod guardian;
 mod input;
 mod jobs;
 mod lateness;
+mod masking;
 mod memory;
 mod occurrences;
 mod readers;
@@ -32,6 +33,7 @@ fn main() -> anyhow::Result<()> {
         ("backfill", support::backfill::run::<(server::Server, tempfile::TempDir)>),
         ("occurrences", occurrences::run),
         ("input", input::run),
+        ("masking", masking::run),
         ("readers", readers::run),
         ("memory", memory::run),
         ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),

@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::executor::check_parameters;
-use crate::output::mask;
 use crate::runs::{ContainerEnd, ContainerEvent, ContainerStage, Ending, KeptContainer, Launch};
 use chrono_flow_model::containers::{Backend, Image};
 use chrono_flow_model::flows::values::VALUES_VARIABLE;
@@ -48,7 +47,7 @@ pub struct Start<'a> {
 
 pub enum Started {
     /// With the secrets to mask.
-    Perhaps(Note, Vec<Vec<u8>>),
+    Perhaps(Note, Vec<String>),
     No(Option<Note>, ContainerEnd),
 }
 
@@ -119,7 +118,7 @@ impl Start<'_> {
         }
         failpoint!("container-after-start");
         let secrets = Vec::from_iter(plan.env.into_iter().filter(|variable| variable.is_secret).map(|variable| variable.value));
-        Ok(Started::Perhaps(note, mask::in_order(&secrets)))
+        Ok(Started::Perhaps(note, secrets))
     }
 
     async fn request(&self, plan: &ContainerPlan, note: &mut Note) -> Result<Result<(), Fault>, Box<ContainerEnd>> {

@@ -10,7 +10,7 @@ use crate::guardian::{Inherited, KeptOrder};
 use crate::http_request;
 use crate::output::buffer::Output;
 use crate::output::joblog::Lines;
-use crate::output::mask::Mask;
+use crate::output::mask::{Mask, Secrets};
 use crate::runs::{KeptEvent, Launch, OutputPlace, Token};
 use chrono_flow_model::RunId;
 
@@ -31,8 +31,11 @@ impl Driver {
         };
         self.parts.log.event(&launch.origin.job_name, run, || "taken over after a restart".into());
         let output = Output::resume(&mut self.parts.spool, run, kept.job.max_output_bytes.into(), kept.output, &backlog);
+        let secrets = Secrets::handed(&kept.secrets);
+        // Later, the first output would hold up the starts for this.
+        secrets.prepare_now();
         let mut live = LiveRun {
-            mask: Mask::resume(kept.secrets, kept.mask),
+            mask: Mask::resume(secrets, kept.mask),
             report: kept.job.is_request.then(http_request::Report::default),
             has_gap: kept.has_gap,
             has_pipes: pipes.is_some(),
@@ -68,7 +71,7 @@ impl Driver {
         }
         self.act()?;
         for live in std::mem::take(&mut self.live).into_values() {
-            let (run, mask) = (live.launch.run, live.mask.map(|mask| mask.state).unwrap_or_default());
+            let (run, mask) = (live.launch.run, live.mask.map(|mask| mask.state()).unwrap_or_default());
             let output = live.output.suspend(&mut self.parts.spool);
             live.lines.into_iter().for_each(Lines::finish);
             self.parts.processes.order_kept(run, KeptOrder::Suspend { run, mask, output });

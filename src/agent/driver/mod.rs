@@ -18,6 +18,7 @@ pub(super) mod timer;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::StreamExt;
@@ -34,6 +35,7 @@ use crate::journal::{Journal, Replay};
 use crate::output::buffer::{self, Output};
 use crate::output::capture::Event;
 use crate::output::joblog::JobLog;
+use crate::output::mask::Secrets;
 use crate::output::spool::Spool;
 use crate::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, SpawnFailure, Token};
 use chrono_flow_model::failpoint;
@@ -48,10 +50,15 @@ use timer::Alarm;
 pub const REQUESTS_QUEUED_MAX: usize = 1024;
 /// How many events of each kind one turn handles, so that a flood of one kind does not delay the others.
 const EVENTS_A_TURN_MAX: usize = 512;
+/// The time of one turn for reading output, and again for flushing it. A number of reads would be no limit on a slow disk. A start takes
+/// several turns.
+const OUTPUT_A_TURN_MAX: Duration = Duration::from_micros(500);
 /// How often the output of running commands is written to the spool.
 const FLUSH_US: i64 = 1_000_000;
 /// The same with `--keep-runs-s`. A crash leaves a gap of about this time in the output.
 const FLUSH_KEPT_US: i64 = 100_000;
+/// The pause within a round of flushes that needs several turns. Without one, the alarm would always win over other events.
+const FLUSH_PAUSE_US: i64 = 500;
 /// Maximum size of a page of live output, which this thread reads itself.
 const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
@@ -79,6 +86,8 @@ pub struct Driver {
     /// Replies to send after the journal is written.
     answers: Vec<PendingReply>,
     flushed_at_us: i64,
+    /// The runs that the current round of flushes has not reached.
+    unflushed: Vec<Token>,
     flush_us: i64,
     hands_over: bool,
 }
@@ -93,6 +102,7 @@ impl Driver {
             live: HashMap::new(),
             answers: Vec::new(),
             flushed_at_us: clock::boottime_us(),
+            unflushed: Vec::new(),
             hands_over: false,
         })
     }
@@ -259,7 +269,7 @@ impl Driver {
         let now_us = clock::boottime_us();
         let mut closed = Vec::new();
         let has_more = capture
-            .read_ready(|event| match event {
+            .read_ready(Instant::now() + OUTPUT_A_TURN_MAX, |event| match event {
                 Event::Data(token, stream, bytes) => {
                     if let Some(run) = live.get_mut(&token) {
                         run.push(&mut parts.spool, now_us, stream, bytes);
@@ -293,17 +303,26 @@ impl Driver {
     /// Periodically writes the output of running commands to the spool.
     fn flush_outputs(&mut self) {
         let now_us = clock::boottime_us();
-        if now_us - self.flushed_at_us < self.flush_us {
-            return;
+        if self.unflushed.is_empty() && now_us - self.flushed_at_us >= self.flush_us {
+            self.flushed_at_us = now_us;
+            self.unflushed.extend(self.live.iter().filter(|(_, live)| now_us - live.asked_at_us >= self.flush_us).map(|(token, _)| token));
+            Secrets::forget_idle();
         }
-        self.flushed_at_us = now_us;
-        for live in self.live.values_mut().filter(|live| now_us - live.asked_at_us >= self.flush_us) {
-            live.output.flush(&mut self.parts.spool);
+        let until = Instant::now() + OUTPUT_A_TURN_MAX;
+        while let Some(token) = self.unflushed.pop() {
+            if let Some(live) = self.live.get_mut(&token) {
+                live.output.flush(&mut self.parts.spool);
+            }
+            if Instant::now() >= until {
+                return;
+            }
         }
     }
 
     fn set_alarm(&mut self) -> Result<()> {
-        let flush = (!self.live.is_empty()).then_some(self.flushed_at_us + self.flush_us);
+        let flush_at_us =
+            if self.unflushed.is_empty() { self.flushed_at_us + self.flush_us } else { clock::boottime_us() + FLUSH_PAUSE_US };
+        let flush = (!self.live.is_empty()).then_some(flush_at_us);
         let due = [self.parts.runs.next_deadline_us(timer::now()), flush].into_iter().flatten().min();
         self.alarm.set(due).context("can't set the timer")
     }

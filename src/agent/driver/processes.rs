@@ -48,6 +48,9 @@ impl Driver {
     }
 
     pub(super) fn notice(&mut self, notice: Option<Notice>) -> Result<bool> {
+        for (token, lease_end_boot_ms) in self.parts.processes.guardian.take_lease_stops() {
+            self.parts.runs.stopped_for_lease(token, lease_end_boot_ms as i64 * 1000);
+        }
         match notice {
             Some(Notice::Exceeded { token, limit }) => self.parts.runs.exceeded(token, limit.error()),
             Some(Notice::Exited { token, end, at, is_last }) => {

@@ -12,7 +12,7 @@ use crate::guardian::{self, Guardian, KeptOrder, Launched, Notice, Predecessors}
 use crate::http_request;
 use crate::output::capture::Capture;
 use crate::output::joblog::JobLog;
-use crate::output::mask::{self, Mask};
+use crate::output::mask::{Mask, Secrets, SecretsSlot};
 use crate::runs::{Ending, Token};
 use chrono_flow_model::secrets::SecretSource;
 use chrono_flow_model::{JobSpec, RunId};
@@ -109,9 +109,9 @@ impl Executor for Processes {
         };
         self.warn_of_limits(&launch.spec);
         let env = self.base.of_run(&launch);
-        let secrets = mask::Secrets::default();
+        let slot = SecretsSlot::default();
         let is_request = launch.spec.http.is_some();
-        let mask = (is_request || env.iter().any(|(_, value)| value.is_secret())).then(|| Mask::new(secrets.clone()));
+        let mask = (is_request || env.iter().any(|(_, value)| value.is_secret())).then(|| Mask::new(slot.clone()));
         let filling = secrets::fill_in_with(self.secrets_dir.clone(), launch.secrets.clone(), launch.spec.name.to_string(), env);
         let guardian = self.guardian.clone();
         self.spawns.push(Box::pin(async move {
@@ -122,8 +122,9 @@ impl Executor for Processes {
                 Ok((mut filled, sources)) => {
                     filled.secrets.extend(order.spec.http.iter().flat_map(|request| http_request::credentials(request, &filled.env)));
                     // The mask must know the secrets before the command can print them.
-                    let secrets = secrets.get_or_init(|| mask::in_order(&filled.secrets));
-                    let keep = pipes.map(|pipes| guardian::Keep { run, secrets: secrets.clone(), pipes });
+                    let secrets = slot.get_or_init(|| Secrets::of(filled.secrets));
+                    secrets.prepare().await;
+                    let keep = pipes.map(|pipes| guardian::Keep { run, secrets: secrets.texts().to_vec(), pipes });
                     order.env = filled.env;
                     (token, guardian.spawn_with(order, keep, !is_request).await.map(|spawned| (spawned, sources)))
                 }

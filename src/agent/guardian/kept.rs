@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use crate::output::backlog::Backlog;
 use crate::output::buffer::Suspended;
-use crate::output::mask::{Mask, MaskState};
+use crate::output::mask::{Mask, MaskState, Secrets};
 use crate::output::spool::BATCH_BYTES;
 use crate::runs::{Ending, KeptEvent, KeptJob};
 use chrono_flow_model::{OutputPart, RunId, Stream};
@@ -56,7 +56,7 @@ pub(super) struct Entry {
 }
 
 impl Kept {
-    pub fn insert(&mut self, order: &SpawnOrder<'_>, run: RunId, secrets: Vec<Vec<u8>>, pipes: [OwnedFd; 2]) {
+    pub fn insert(&mut self, order: &SpawnOrder<'_>, run: RunId, secrets: Vec<String>, pipes: [OwnedFd; 2]) {
         let entry = Entry {
             run,
             job: KeptJob::of(&order.spec),
@@ -67,7 +67,7 @@ impl Kept {
             events_sent: 0,
             pipes,
             is_open: [true; 2],
-            mask: Mask::resume(secrets, MaskState::default()),
+            mask: Mask::resume(Secrets::of(secrets), MaskState::default()),
             output: None,
             backlog: Backlog::new(order.spec.max_output_bytes),
             has_gap: false,
@@ -109,6 +109,8 @@ impl Kept {
             Report::Unkillable { token, ref processes } => (token, KeptEvent::Unkillable { processes: processes.clone() }),
             Report::Wrote { token, ref written } => (token, KeptEvent::Wrote(written.clone())),
             Report::GroupGone { token, usage } => (token, KeptEvent::Gone { at: Moment::now().wall, usage }),
+            // The supervisor notes this with `Entry::stopping`.
+            Report::LeaseOver { .. } => return,
             Report::Ready { .. } | Report::Hangs { .. } | Report::LeaseSet | Report::Leftover(_) | Report::Revoked { .. } => return,
         };
         if let Some(entry) = self.runs.get_mut(&token) {
@@ -146,7 +148,7 @@ impl Entry {
     pub fn suspend(&mut self, state: MaskState, output: Suspended) {
         self.output = Some(output);
         if let Some(mask) = &mut self.mask {
-            mask.state = state;
+            mask.set_state(state);
         }
     }
 
@@ -189,7 +191,8 @@ impl Entry {
 
     /// Everything that the next worker needs.
     pub fn describe(&mut self) -> io::Result<Outbox> {
-        let (secrets, mask) = self.mask.as_ref().map(|mask| (mask.secrets(), mask.state.clone())).unwrap_or_default();
+        let secrets = self.mask.as_ref().and_then(Mask::secrets).map(Secrets::to_hand_over).unwrap_or_default();
+        let mask = self.mask.as_ref().map(Mask::state).unwrap_or_default();
         let output = self.output.clone().unwrap_or_default();
         let run = KeptRun { run: self.run, job: self.job.clone(), secrets, mask, output, has_gap: self.has_gap };
         let mut out = Outbox::of(&KeptReport::Run(run))?;

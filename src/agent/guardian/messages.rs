@@ -63,8 +63,8 @@ pub(super) struct SpawnOrder<'a> {
     pub not_after_boot_ms: u64,
     pub kill_on_lease_end: bool,
     pub kill_grace_ms: u64,
-    /// For a run that outlives the agent: its id, and the texts to mask. The reading ends of its pipes follow the other two descriptors.
-    pub keep: Option<(RunId, Vec<Vec<u8>>)>,
+    /// For a run that outlives the agent: its id, and its secrets. The reading ends of its pipes follow the other two descriptors.
+    pub keep: Option<(RunId, Vec<String>)>,
     /// Add `CHRONO_FLOW_VALUES` to the environment, and read that file at the end.
     pub has_values: bool,
 }
@@ -90,6 +90,11 @@ pub(super) enum Report {
     Hangs {
         token: u64,
         hang: Hang,
+    },
+    /// The guardian stops the run, because the lease has ended at this time.
+    LeaseOver {
+        token: u64,
+        lease_end_boot_ms: u64,
     },
     /// `Exited` follows.
     Exceeded {
@@ -135,6 +140,7 @@ impl Report {
             Report::Spawned { token, .. }
             | Report::Refused { token, .. }
             | Report::Hangs { token, .. }
+            | Report::LeaseOver { token, .. }
             | Report::Exceeded { token, .. }
             | Report::Exited { token, .. }
             | Report::Stopped { token, .. }

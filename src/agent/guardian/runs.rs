@@ -175,13 +175,14 @@ impl Runs {
         self.enter(token, phase, now);
     }
 
-    /// The lease has lapsed: stops the marked runs, each with its own grace.
-    pub fn stop_marked(&mut self, keepers: &Keepers, now: u64) {
+    /// The lease has lapsed: stops the marked runs, each with its own grace. Returns their tokens.
+    pub fn stop_marked(&mut self, keepers: &Keepers, now: u64) -> Vec<u64> {
         let marked = self.runs.iter().filter(|(_, run)| run.kill_on_lease_end);
         let marked: Vec<(u64, u64)> = marked.map(|(token, run)| (*token, run.kill_grace_ms)).collect();
-        for (token, grace_ms) in marked {
-            self.stop(token, grace_ms, keepers, now);
+        for (token, grace_ms) in &marked {
+            self.stop(*token, *grace_ms, keepers, now);
         }
+        marked.into_iter().map(|(token, _)| token).collect()
     }
 
     /// The next time for [`Runs::look`].

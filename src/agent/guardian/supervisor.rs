@@ -446,8 +446,10 @@ impl Supervisor {
         if !self.is_lease_end_handled && now > self.lease_end_boot_ms {
             self.is_lease_end_handled = true;
             self.kept.runs.values_mut().filter(|entry| entry.ends_with_lease).for_each(|entry| entry.stopping(Ending::LeaseOver));
-            self.runs.stop_marked(&self.keepers, now);
-            self.senders.stop_marked(now);
+            // The agent can't infer this. It may have renewed the lease, and the order may have come too late.
+            for token in [self.runs.stop_marked(&self.keepers, now), self.senders.stop_marked(now)].concat() {
+                self.report(&Report::LeaseOver { token, lease_end_boot_ms: self.lease_end_boot_ms })?;
+            }
         }
         self.senders.check(now);
         self.runs.look(&self.keepers, now);

@@ -2,6 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 
+use crate::output::mask;
 use chrono_flow_model::input::encoding::trim;
 use chrono_flow_model::jobs::request::template::{self, Unfit};
 use chrono_flow_model::jobs::request::{KEY_HEADER, KEY_VARIABLE};
@@ -15,11 +16,9 @@ const INTERNAL: &str = "CHRONO_FLOW_HTTP_";
 const PARAMETERS: &str = "CHRONO_FLOW_HTTP_PARAMETERS";
 /// A shorter part of a URL or header is not masked, because it would be found in other text.
 const PART_BYTES_MIN: usize = 6;
-/// The value of a parameter or header is a credential if its name contains one of these.
-const CREDENTIAL_WORDS: [&str; 8] = ["auth", "code", "cookie", "key", "pass", "secret", "sig", "token"];
 
 fn is_credential(name: &str) -> bool {
-    CREDENTIAL_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word)) && !name.eq_ignore_ascii_case(KEY_HEADER)
+    mask::is_credential(name) && !name.eq_ignore_ascii_case(KEY_HEADER)
 }
 
 fn variable(index: usize) -> String {
@@ -47,7 +46,7 @@ impl<'a> Variables<'a> {
         if wanted == KEY_VARIABLE { found.or_else(|| self.get("CHRONO_FLOW_RUN_ID")) } else { found }
     }
 
-    /// The value for `${NAME}`. It is never a secret, because the mask would not find its encoded form.
+    /// The value for `${NAME}`. It is never a secret.
     fn public(self, name: &str) -> Option<&'a str> {
         let is_of_run = name.starts_with("CHRONO_FLOW_") && !name.starts_with(INTERNAL);
         self.get(name).filter(|_| is_of_run || self.get(PARAMETERS).is_some_and(|all| all.split('=').any(|it| it == name)))

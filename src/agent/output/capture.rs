@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::time::Instant;
 
 use rustix::event::{Timespec, epoll};
 use rustix::fs::{Mode, fchmod};
@@ -19,8 +20,8 @@ use chrono_flow_platform::os::readiness;
 
 /// The size of one read: a full pipe.
 const READ_BYTES: usize = 64 * 1024;
-/// How many reads one turn does, so that a flood of output does not delay starts.
-const READS_MAX: usize = 32;
+/// How many readable pipes one call of epoll reports.
+const READY_MAX: usize = 32;
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
 /// The events of `read_ready`.
@@ -49,6 +50,7 @@ pub struct Capture {
     epoll: Arc<AsyncFd<OwnedFd>>,
     pipes: HashMap<Token, [Option<Pipe>; 2]>,
     buffer: Box<[u8]>,
+    /// The readable pipes that wait for their turn, the next one last.
     ready: Vec<epoll::Event>,
 }
 
@@ -56,7 +58,7 @@ impl Capture {
     /// Must be called in a runtime with IO.
     pub fn new() -> io::Result<Capture> {
         let epoll = Arc::new(readiness::watch(epoll::create(epoll::CreateFlags::CLOEXEC)?)?);
-        Ok(Capture { epoll, pipes: HashMap::new(), buffer: vec![0; READ_BYTES].into_boxed_slice(), ready: Vec::with_capacity(READS_MAX) })
+        Ok(Capture { epoll, pipes: HashMap::new(), buffer: vec![0; READ_BYTES].into_boxed_slice(), ready: Vec::with_capacity(READY_MAX) })
     }
 
     /// Opens the two pipes of a run. Returns the command's ends: standard output and standard error. If `is_shared`, also returns
@@ -90,34 +92,39 @@ impl Capture {
 
     /// Waits until a pipe is readable or closed.
     pub async fn readable(&self) -> io::Result<()> {
+        if !self.ready.is_empty() {
+            return Ok(());
+        }
         // The set stays ready until `read_ready` finds nothing more.
         self.epoll.readable().await.map(|mut guard| guard.retain_ready())
     }
 
-    /// Reads the readable pipes, up to `READS_MAX` reads. Returns whether more may be readable.
-    pub fn read_ready(&mut self, mut handle: impl FnMut(Event<'_>)) -> io::Result<bool> {
-        let mut reads = 0;
-        while reads < READS_MAX {
-            self.ready.clear();
-            let mut readable = futures::FutureExt::now_or_never(self.epoll.readable()).transpose()?;
-            match epoll::wait(self.epoll.get_ref(), rustix::buffer::spare_capacity(&mut self.ready), Some(&NO_WAIT)) {
-                Ok(_) | Err(rustix::io::Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
+    /// Reads the readable pipes in turn, at least one, and stops at `until`. Returns whether more may be readable.
+    pub fn read_ready(&mut self, until: Instant, mut handle: impl FnMut(Event<'_>)) -> io::Result<bool> {
+        loop {
             if self.ready.is_empty() {
-                if let Some(guard) = &mut readable {
-                    guard.clear_ready();
-                }
-                return Ok(false);
+                self.find_ready()?;
             }
-            reads += self.ready.len();
-            for event in &self.ready {
-                let (flags, key) = (event.flags, event.data);
-                let (token, stream) = (key.u64() >> 1, if key.u64() & 1 == 1 { Stream::Stderr } else { Stream::Stdout });
-                read_pipe(&mut self.pipes, &mut self.buffer, token, stream, flags, &mut handle)?;
+            let Some(epoll::Event { flags, data: key, .. }) = self.ready.pop() else { return Ok(false) };
+            let (token, stream) = (key.u64() >> 1, if key.u64() & 1 == 1 { Stream::Stderr } else { Stream::Stdout });
+            read_pipe(&mut self.pipes, &mut self.buffer, token, stream, flags, &mut handle)?;
+            if Instant::now() >= until {
+                return Ok(true);
             }
         }
-        Ok(true)
+    }
+
+    fn find_ready(&mut self) -> io::Result<()> {
+        let mut readable = futures::FutureExt::now_or_never(self.epoll.readable()).transpose()?;
+        match epoll::wait(self.epoll.get_ref(), rustix::buffer::spare_capacity(&mut self.ready), Some(&NO_WAIT)) {
+            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+        if let Some(guard) = readable.as_mut().filter(|_| self.ready.is_empty()) {
+            guard.clear_ready();
+        }
+        self.ready.reverse();
+        Ok(())
     }
 
     /// Reads the remaining output of a run before its pipes are dropped.

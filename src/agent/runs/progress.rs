@@ -174,6 +174,21 @@ impl Runs {
         }
     }
 
+    /// The guardian has stopped the run, because its lease ended at this time. The table may have a later lease: it can get a grant, and
+    /// then stall before the guardian has it.
+    pub(crate) fn stopped_for_lease(&mut self, token: Token, lease_end_us: i64) {
+        let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| live.exit.is_none()) else { return };
+        live.leased_until_us = Some(live.leased_until_us.map_or(lease_end_us, |until_us| until_us.min(lease_end_us)));
+        let has_earlier_cause = match live.ending {
+            None => false,
+            Some(Ending::TimedOut) => live.time_out_at_us.is_none_or(|at_us| at_us <= lease_end_us),
+            Some(_) => true,
+        };
+        if !has_earlier_cause {
+            live.ending = Some(Ending::LeaseOver);
+        }
+    }
+
     /// Notes when the main process has ended by the guardian's clock. Call it before [`Runs::exited`].
     ///
     /// After a freeze, this process meets its deadlines and the guardian's notices in any order. Only their times tell which came first.

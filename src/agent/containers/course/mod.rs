@@ -7,9 +7,9 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 
+use crate::output::mask;
 use crate::runs::{ContainerEnd, Ending};
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::flows::values;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::service::{Exited, Interruption, State};
@@ -224,7 +224,7 @@ impl Course {
     }
 
     /// The result of a course that is over. `secrets` are None if they are unknown.
-    pub fn end(&self, now: UnixMs, secrets: Option<&[Vec<u8>]>) -> ContainerEnd {
+    pub fn end(&self, now: UnixMs, secrets: Option<&[String]>) -> ContainerEnd {
         let cause = self.events.halt.as_ref().map(|halt| halt.cause.clone());
         let was_killed = self.limits.stops_directly && self.has_sigterm && matches!(self.last_call, Some((Call::Kill, _)));
         match (&self.state, cause) {
@@ -243,7 +243,7 @@ impl Course {
         }
     }
 
-    fn end_by_exit(&self, now: UnixMs, exited: &Exited, cause: Option<Cause>, secrets: Option<&[Vec<u8>]>) -> ContainerEnd {
+    fn end_by_exit(&self, now: UnixMs, exited: &Exited, cause: Option<Cause>, secrets: Option<&[String]>) -> ContainerEnd {
         let started_at = self.events.started_at.unwrap_or(now);
         let at = (started_at + exited.finished_at.since(exited.started_at).max(0)).min(now);
         // The back end was silent, so the worker did not see that the command had ended in time.
@@ -265,7 +265,7 @@ impl Course {
         };
         let values = exited.values.clone().and_then(|bytes| match secrets {
             None if !bytes.is_empty() => Err("the secrets of the run are gone, so it can't be checked for them".into()),
-            _ => values::parse(&bytes, secrets.unwrap_or_default()),
+            _ => mask::read_values(&bytes, secrets.unwrap_or_default()),
         });
         ContainerEnd { exit_code: Some(exited.code), values: Some(values), image: exited.image_digest.clone(), ..end }
     }

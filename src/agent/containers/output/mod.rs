@@ -9,9 +9,9 @@ use futures::stream::ReadyChunks;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::output::mask;
-use chrono_flow_model::UnixMs;
+use crate::output::mask::Secrets;
 use chrono_flow_model::containers::Backend;
+use chrono_flow_model::{Stream, UnixMs};
 use chrono_flow_platform::os::clock::wall_now;
 
 use super::notes::Note;
@@ -37,6 +37,8 @@ const ROTATED_BYTES_MIN: u64 = 200 * 1024;
 /// The entries of such a log gather for this time or up to this size, because each batch costs a question.
 const GATHER: Duration = Duration::from_secs(3);
 const GATHER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The driver stores about this much in one turn, so that a large batch does not delay starts.
+const PORTION_BYTES: usize = 64 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Phase {
@@ -53,7 +55,7 @@ impl Phase {
 
 /// The reader of the log before this one.
 pub enum Earlier {
-    Nothing { secrets: Vec<Vec<u8>> },
+    Nothing { secrets: Vec<String> },
     Process { stored_bytes: u64 },
 }
 
@@ -85,7 +87,7 @@ struct Patience {
 }
 
 /// Sends all output to the driver. Returns the secrets of the run, if they are known.
-pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watch::Receiver<Phase>) -> Option<Vec<Vec<u8>>> {
+pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watch::Receiver<Phase>) -> Option<Vec<String>> {
     let first = *phase.wait_for(|phase| *phase != Phase::Unstarted).await.ok()?;
     let (Phase::Running(started_at) | Phase::Over { started_at: Some(started_at), .. }) = first else { return None };
     let mut patience = Patience { phase, over_since: None };
@@ -96,7 +98,9 @@ pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watc
         Earlier::Process { stored_bytes } => (recall_secrets(shared, &note, &mut patience).await, stored_bytes),
     };
     let position = shared.notes.position(&note.place).unwrap_or_default();
-    let mut transcript = Transcript::new(position, stored_bytes, beginning, secrets.clone().unwrap_or_default());
+    let to_mask = Secrets::of(secrets.clone().unwrap_or_default());
+    to_mask.prepare().await;
+    let mut transcript = Transcript::new(position, stored_bytes, beginning, to_mask);
     if note.has_first_line {
         transcript.expect_last_line(last_line(note.kept.run));
     }
@@ -123,13 +127,13 @@ pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watc
 }
 
 /// A worker never writes secrets to its disk, so after a restart only the back end has them.
-async fn recall_secrets(shared: &Shared, note: &Note, patience: &mut Patience) -> Result<Vec<Vec<u8>>, Fault> {
+async fn recall_secrets(shared: &Shared, note: &Note, patience: &mut Patience) -> Result<Vec<String>, Fault> {
     if note.secret_names.is_empty() {
         return Ok(Vec::new());
     }
     loop {
         match shared.service.variables(&note.place).await {
-            Ok(mut all) => return Ok(mask::in_order(&Vec::from_iter(note.secret_names.iter().filter_map(|name| all.remove(name))))),
+            Ok(mut all) => return Ok(Vec::from_iter(note.secret_names.iter().filter_map(|name| all.remove(name)))),
             Err(fault) => patience.pause(fault).await?,
         }
     }
@@ -144,6 +148,23 @@ async fn gather(batch: &mut Vec<Result<Entry, Fault>>, batches: &mut ReadyChunks
         bytes += more.iter().flatten().map(|entry| size_of::<Entry>() + entry.bytes.len()).sum::<usize>();
         batch.extend(more);
     }
+}
+
+/// Cuts output into portions for the driver. There is at least one, because it also tells of a gap.
+fn in_portions(parts: Vec<(Stream, Vec<u8>)>) -> Vec<Vec<(Stream, Vec<u8>)>> {
+    let (mut portions, mut portion, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (stream, part) in parts {
+        for piece in part.chunks(PORTION_BYTES) {
+            if bytes >= PORTION_BYTES {
+                portions.push(std::mem::take(&mut portion));
+                bytes = 0;
+            }
+            portion.push((stream, piece.to_vec()));
+            bytes += piece.len();
+        }
+    }
+    portions.push(portion);
+    portions
 }
 
 impl Patience {
@@ -276,11 +297,13 @@ impl Reader<'_> {
 
     async fn store(&mut self) {
         let (parts, has_gap) = self.transcript.take();
-        let (stored, is_stored) = oneshot::channel();
-        let _ = self.shared.news.send((self.note.kept.run, News::Output { parts, has_gap, stored })).await;
-        if is_stored.await.is_ok()
-            && let Some(position) = self.transcript.position().filter(|_| has_gap || self.saved_at.elapsed() >= SAVE_EVERY)
-        {
+        let mut is_stored = true;
+        for parts in in_portions(parts) {
+            let (stored, answer) = oneshot::channel();
+            let _ = self.shared.news.send((self.note.kept.run, News::Output { parts, has_gap, stored })).await;
+            is_stored &= answer.await.is_ok();
+        }
+        if is_stored && let Some(position) = self.transcript.position().filter(|_| has_gap || self.saved_at.elapsed() >= SAVE_EVERY) {
             self.shared.notes.save_position(&self.note.place, &position);
             self.saved_at = Instant::now();
         }

@@ -1,12 +1,13 @@
 //! Joins several readings of one log, so that each byte appears once, and each loss has a mark. Pure.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::containers::plan::FIRST_LINE;
 use crate::containers::service::Entry;
-use crate::output::mask::{Mask, MaskState};
+use crate::output::mask::{Mask, MaskState, Secrets};
 use chrono_flow_model::{Stream, UnixMs};
 
 const SECOND_NS: i64 = 1_000_000_000;
@@ -79,7 +80,7 @@ pub struct Transcript {
 }
 
 impl Transcript {
-    pub fn new(position: Position, stored_bytes: u64, beginning: Beginning, secrets: Vec<Vec<u8>>) -> Transcript {
+    pub fn new(position: Position, stored_bytes: u64, beginning: Beginning, secrets: Arc<Secrets>) -> Transcript {
         let mask = Mask::resume(secrets, MaskState::default());
         let surplus = stored_bytes.saturating_sub(position.bytes);
         let mut transcript = Transcript {
@@ -231,7 +232,7 @@ impl Transcript {
         self.position.bytes += std::mem::take(&mut self.surplus);
         self.position.has_gap = true;
         if let Some(mask) = &mut self.mask {
-            mask.state = MaskState::AFTER_GAP;
+            mask.set_state(MaskState::AFTER_GAP);
         }
         self.keep(Stream::Stderr, format!("\n[chrono-flow: output may be missing here: {why}]\n").as_bytes());
     }
@@ -254,7 +255,7 @@ impl Transcript {
 
     /// None in the middle of a possible secret, which must not be written to disk.
     pub fn position(&self) -> Option<Position> {
-        self.mask.as_ref().is_none_or(|mask| mask.state.holds_nothing()).then_some(self.position)
+        self.mask.as_ref().is_none_or(Mask::holds_nothing).then_some(self.position)
     }
 }
 
@@ -265,7 +266,7 @@ mod tests {
     const LOG: [(i64, &str); 6] = [(5, "one\n"), (5, "one\n"), (6, "a sec"), (6, "ret\n"), (4, "set back\n"), (9, "end")];
 
     fn transcript(position: Position, stored: &str, beginning: Beginning) -> Transcript {
-        Transcript::new(position, stored.len() as u64, beginning, vec![b"secret".to_vec()])
+        Transcript::new(position, stored.len() as u64, beginning, Secrets::of(vec!["secret".into()]))
     }
 
     fn read(transcript: &mut Transcript, log: &[(i64, &'static str)]) -> String {
@@ -324,7 +325,7 @@ mod tests {
     #[test]
     fn a_new_file_is_marked_also_if_its_times_overlap_or_it_is_skipped() {
         let mark = format!("\n[chrono-flow: output may be missing here: {ROTATED}]\n");
-        let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Vec::new());
+        let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Secrets::of(Vec::new()));
         read(&mut transcript, &[(1, "a")]);
         for (file_ns, log, expected) in [
             (1, &[(1, "a"), (2, "b")][..], "b"),
@@ -346,7 +347,7 @@ mod tests {
             (&[(2, "b"), (3, "whole"), (5, "c")], "bwhole|c"),
             (&[(2, "b"), (3, "last")], "b|last"),
         ] {
-            let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Vec::new());
+            let mut transcript = Transcript::new(Position::default(), 0, Beginning::Assumed, Secrets::of(Vec::new()));
             read(&mut transcript, &[(1, "a")]);
             transcript.see_file(5);
             assert_eq!(read(&mut transcript, &[&[(1, "a")], log].concat()).replace(&mark, "|"), expected);

@@ -138,6 +138,7 @@ impl Connection {
                 Report::Leftover(_) => return Err(breach("a reply without a request")),
                 Report::LeaseSet => self.shared.answer_lease(),
                 Report::Revoked { token, prevented } => self.shared.answer_revoke(token, prevented),
+                Report::LeaseOver { token, lease_end_boot_ms } => self.shared.note_lease_stop(token, lease_end_boot_ms),
                 Report::Exceeded { token, limit } => self.notify(Notice::Exceeded { token, limit }),
                 Report::Exited { token, end, at, is_last } => self.notify(Notice::Exited { token, end, at, is_last }),
                 Report::Stopped { token, processes } => self.notify(Notice::Stopped { token, processes }),

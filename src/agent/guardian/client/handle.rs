@@ -56,7 +56,7 @@ pub struct Spawn {
 /// The guardian needs this to keep a run without the agent.
 pub(crate) struct Keep {
     pub run: RunId,
-    pub secrets: Vec<Vec<u8>>,
+    pub secrets: Vec<String>,
     /// The reading ends of standard output and standard error.
     pub pipes: [OwnedFd; 2],
 }
@@ -167,6 +167,12 @@ impl Guardian {
         state.unanswered_since.get_or_insert_with(Instant::now);
         state.append(&Order::SetLease { permit_end_boot_ms, lease_end_boot_ms });
         self.owner.shared.send(state);
+    }
+
+    /// The runs that the guardian has stopped for their lease since the last call, each with the end of that lease. A run is among them
+    /// before the notice of its end comes. This is no [`Notice`], because that enum is released.
+    pub(crate) fn take_lease_stops(&self) -> Vec<(u64, u64)> {
+        std::mem::take(&mut self.owner.shared.lock().lease_stops)
     }
 
     /// Describes the problem if the guardian does not respond, for example after SIGSTOP. Works only while leases are set.
@@ -280,6 +286,8 @@ pub(super) struct State {
     /// Leases without a reply, and since when.
     leases_unanswered: u32,
     unanswered_since: Option<Instant>,
+    /// Tokens, and the ends of their leases.
+    lease_stops: Vec<(u64, u64)>,
     /// The connection closes, and sends nothing more.
     is_closed: bool,
     is_shutting_down: bool,
@@ -423,6 +431,10 @@ impl GuardianLink {
         let mut state = self.lock();
         state.leases_unanswered = state.leases_unanswered.saturating_sub(1);
         state.unanswered_since = (state.leases_unanswered > 0).then(Instant::now);
+    }
+
+    pub fn note_lease_stop(&self, token: u64, lease_end_boot_ms: u64) {
+        self.lock().lease_stops.push((token, lease_end_boot_ms));
     }
 
     pub fn is_leaving(&self) -> bool {

@@ -117,8 +117,8 @@ impl Sender {
         }
     }
 
-    /// The lease has lapsed: stops the marked requests.
-    pub fn stop_marked(&mut self, now_boot_ms: u64) {
+    /// The lease has lapsed: stops the marked requests. Returns their tokens.
+    pub fn stop_marked(&mut self, now_boot_ms: u64) -> Vec<u64> {
         let mut marked = Vec::new();
         for (token, request) in &mut self.requests {
             if let Some(grace_ms) = request.lease_grace_ms.take() {
@@ -126,7 +126,8 @@ impl Sender {
                 marked.push(*token);
             }
         }
-        marked.into_iter().for_each(|token| self.stop(token));
+        marked.iter().for_each(|token| self.stop(*token));
+        marked
     }
 
     /// Must be called every [`CHECK_MS`].

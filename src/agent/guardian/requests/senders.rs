@@ -94,9 +94,13 @@ impl Senders {
         watched.zip(is_ready).filter(|(_, is_ready)| **is_ready).for_each(|(sender, _)| sender.hear());
     }
 
-    /// The lease has lapsed: stops the marked requests.
-    pub fn stop_marked(&mut self, now_boot_ms: u64) {
-        self.all.values_mut().for_each(|sender| sender.stop_marked(now_boot_ms));
+    /// The lease has lapsed: stops the marked requests. Returns their tokens.
+    pub fn stop_marked(&mut self, now_boot_ms: u64) -> Vec<u64> {
+        let mut stopped = Vec::new();
+        for sender in self.all.values_mut() {
+            stopped.extend(sender.stop_marked(now_boot_ms));
+        }
+        stopped
     }
 
     /// The next time for [`Senders::check`].

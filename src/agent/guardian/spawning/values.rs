@@ -20,7 +20,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use crate::guardian::messages::SpawnOrder;
 use crate::output::mask;
 use crate::users::User;
-use chrono_flow_model::flows::values::{VALUES_VARIABLE, parse};
+use chrono_flow_model::flows::values::VALUES_VARIABLE;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
 use chrono_flow_model::{EnvValue, Usage, Values};
 use chrono_flow_platform::os::clock::{Moment, boottime_ms};
@@ -198,7 +198,7 @@ impl Place {
             return Ok(Values::new());
         }
         match self.dir.owner.map_or_else(|| self.read(), |(uid, gid)| as_user(uid, gid, || self.read())) {
-            Ok(bytes) => parse(&bytes, &mask::in_order(&self.secrets)),
+            Ok(bytes) => mask::read_values(&bytes, &self.secrets),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Values::new()),
             Err(error) if error.raw_os_error() == Some(libc::ELOOP) => Err("it is a symbolic link. Copy the file instead".into()),
             Err(error) => Err(error.to_string()),
