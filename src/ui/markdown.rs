@@ -10,6 +10,9 @@ use crate::widgets::linked;
 const SCHEMES: [&str; 3] = ["https://", "http://", "mailto:"];
 /// Of a longer text, only the first block is open, with its heading.
 const OPEN_LINES_MAX: usize = 6;
+/// A text beyond these limits is shown as it was typed. Each level copies all below it, and Markdown fills up short rows of a table.
+const DEPTH_MAX: usize = 32;
+const HTML_BYTES_MAX: usize = 128 * 1024;
 
 pub fn description(text: &str) -> Markup {
     let blocks = blocks(text.trim());
@@ -24,6 +27,12 @@ pub fn description(text: &str) -> Markup {
 }
 
 fn blocks(text: &str) -> Vec<Markup> {
+    formatted(text).unwrap_or_else(|| vec![html! { p { (text) } }])
+}
+
+/// None if the text is beyond the limits.
+fn formatted(text: &str) -> Option<Vec<Markup>> {
+    let mut bytes = 0;
     let mut blocks = Vec::new();
     // The open tags, each with its content so far.
     let mut open: Vec<(Tag, Markup)> = Vec::new();
@@ -34,11 +43,17 @@ fn blocks(text: &str) -> Vec<Markup> {
     notes.sort_by_key(|span| span.start);
     for event in TextMergeStream::new(parser.into_offset_iter().map(|(event, span)| as_typed(event, text, span))) {
         let piece = match event {
+            Event::Start(_) if open.len() >= DEPTH_MAX => return None,
             Event::Start(tag) => {
                 open.push((tag, html! {}));
                 continue;
             }
-            Event::End(_) => open.pop().map(|(tag, content)| element(&tag, &content, &open)).unwrap_or_default(),
+            Event::End(_) => {
+                let Some((tag, content)) = open.pop() else { continue };
+                // The piece has the content again.
+                bytes -= content.0.len();
+                element(&tag, &content, &open)
+            }
             Event::Text(text) if may_link(&open) => linked(&text),
             Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => html! { (&*text) },
             Event::Code(text) => html! { code { (&*text) } },
@@ -46,13 +61,17 @@ fn blocks(text: &str) -> Vec<Markup> {
             Event::Rule => html! { hr; },
             _ => continue,
         };
+        bytes += piece.0.len();
+        if bytes > HTML_BYTES_MAX {
+            return None;
+        }
         match open.last_mut() {
             Some((_, content)) => content.0 += &piece.0,
             None => blocks.push(piece),
         }
     }
     blocks.extend(notes.into_iter().map(|span| html! { p { (&text[span]) } }));
-    blocks
+    Some(blocks)
 }
 
 /// Plain descriptions have paths, schedules and commands. This gives back the characters that Markdown would take from them.
@@ -116,6 +135,16 @@ fn link(address: &str, content: &Markup) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_description_that_would_be_costly_stays_text() {
+        let table = format!("{}\n{}\n{}", "|a".repeat(2_000), "|-".repeat(2_000), "b\n".repeat(100));
+        let links = format!("[a]: https://{}\n\n{}", "&".repeat(5_000), "[a] ".repeat(2_000));
+        for text in [">".repeat(16_384), "- ".repeat(8_000) + "a", table, links] {
+            assert_eq!(String::from_iter(blocks(&text).into_iter().map(Markup::into_string)), html! { p { (text) } }.0);
+        }
+        assert_eq!(blocks(&"An ordinary **line**.\n\n".repeat(700)).len(), 700);
+    }
 
     #[test]
     fn a_description_has_markdown_but_no_html_images_or_script_links() {
