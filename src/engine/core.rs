@@ -127,7 +127,7 @@ impl Core {
             unassigned_starts: BTreeMap::new(),
             unassigned_rest: UnixMs::MIN..UnixMs::MIN,
             gate: Gate::default(),
-            releases: Releases::new(settings.lookahead_ms, ledger),
+            releases: Releases::new(settings.lookahead_ms, settings.unrecorded_max, ledger),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
             waiting_folders: BTreeSet::new(),

@@ -2,6 +2,7 @@
 //!
 //! - `core` plans one turn, with `timers` (the next fires), `policy` (their fates), `placement` (the worker of a run) and `staging` (the
 //!   orders for it). `gate` admits runs that wait for locks or other jobs. `release` opens the runs of timers and deliveries.
+//! - `wide` paces the starts that make many runs.
 //! - `leases`: what a silent worker can still do. `clock`: whether the wall clock is good. `steady`: a time that is safe for deleting.
 //! - `absence`: which absent workers are missed. `zone_rules`: the fires that new time zone data would double or lose.
 //! - `notify_queue`: the messages to send next. `query`: answers about the ledger.
@@ -26,4 +27,5 @@ pub mod released;
 pub mod staging;
 pub mod steady;
 pub mod timers;
+pub mod wide;
 pub mod zone_rules;

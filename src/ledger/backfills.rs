@@ -50,3 +50,10 @@ pub struct OpenBackfill {
     /// The open instants. Within a command, one that has ended has its success here, until a retry opens it again.
     pub(super) window: BTreeMap<UnixMs, Option<bool>>,
 }
+
+impl OpenBackfill {
+    #[doc(hidden)]
+    pub fn open_instants(&self) -> usize {
+        self.window.len()
+    }
+}

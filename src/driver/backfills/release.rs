@@ -13,6 +13,7 @@ use crate::state::shared::EngineState;
 use crate::volatile::clocks::reading;
 use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_engine::query::calendars::backfill::instants;
+use chrono_flow_engine::wide::Width;
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, OpenBackfill};
 use chrono_flow_model::schedule::Due;
 use chrono_flow_model::{Backfill, BackfillAction, RunId, UnixMs};
@@ -59,21 +60,40 @@ async fn drive(inner: &EngineState, id: RunId) -> RunId {
         status.mark_unchanged();
         let ledger = inner.shared.ledger();
         let Some(open) = ledger.open_backfill(id).filter(|_| inner.is_licensed()).cloned() else { return id };
-        // The other half of the room for unrecorded runs stays with the live ones (PROTOCOL B10).
-        let may_go = inner.volatile.clocks.is_good() && ledger.unrecorded_len() <= inner.settings.unrecorded_max / 2;
-        if !may_go || ledger.room_of(&open) == 0 {
+        let room = room(inner, &ledger, &open);
+        if room == 0 || !inner.volatile.clocks.is_good() {
             drop(ledger);
             if let Ok(Err(_)) = tokio::time::timeout(POLL, status.changed()).await {
                 tokio::time::sleep(POLL).await;
             }
-        } else if let Err(error) = release(inner, &ledger, &open, &mut ahead).await {
+        } else if let Err(error) = release(inner, &ledger, &open, room, &mut ahead).await {
             log::debug!("backfill {id} waits: {error}");
             tokio::time::sleep(POLL).await;
         }
     }
 }
 
-async fn release(inner: &EngineState, ledger: &Ledger, open: &OpenBackfill, known: &mut Option<Ahead>) -> Result<(), EngineError> {
+/// The number of further instants that may be open.
+fn room(inner: &EngineState, ledger: &Ledger, open: &OpenBackfill) -> usize {
+    let room = ledger.room_of(open);
+    // The other half of the room for unrecorded runs stays with the live ones (PROTOCOL B10).
+    if room == 0 || ledger.unrecorded_len() > inner.settings.unrecorded_max / 2 {
+        return 0;
+    }
+    let width = Width::of_flow(ledger, open.progress.job_id);
+    if width.waits_for_database(ledger, inner.settings.unrecorded_max) {
+        return 0;
+    }
+    room.min((width.open_max() as usize).saturating_sub(open.open_instants()))
+}
+
+async fn release(
+    inner: &EngineState,
+    ledger: &Ledger,
+    open: &OpenBackfill,
+    room: usize,
+    known: &mut Option<Ahead>,
+) -> Result<(), EngineError> {
     let Backfill { id: backfill, cursor: from, .. } = open.progress;
     let ahead = match known.take().filter(|it| it.from == from && from < it.until && it.read_at.elapsed() < FRESH_FOR) {
         Some(ahead) => Ok(ahead),
@@ -84,8 +104,7 @@ async fn release(inner: &EngineState, ledger: &Ledger, open: &OpenBackfill, know
     let at = now.ok_or_else(|| EngineError::Unavailable("the clock of this machine is in doubt".into()))?.wall;
     let command = match ahead {
         Ok(mut ahead) => {
-            let instants =
-                ahead.instants.drain(..ledger.room_of(open).min(ahead.instants.len())).map(|due| (due.at, due.moved_from)).collect();
+            let instants = ahead.instants.drain(..room.min(ahead.instants.len())).map(|due| (due.at, due.moved_from)).collect();
             ahead.from = ahead.instants.front().map_or(ahead.until, |due| due.at);
             CalendarCommand::Release { at, backfill, from, until: known.insert(ahead).from, instants }
         }

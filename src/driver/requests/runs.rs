@@ -11,14 +11,19 @@ use chrono_flow_engine::api::{ClockApi, EngineError, JobsApi, LiveOutput, Reques
 use chrono_flow_engine::core::MANUAL_WAIT_MS;
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::live_runs;
+use chrono_flow_engine::wide::Width;
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{AuditObject, JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{RunCursor, RunFilter};
 
 /// How long a request waits until the leader has applied `overlap`, and the pause between checks. It takes one more entry.
 const RULING_WAIT: Duration = Duration::from_secs(2);
 const RULING_LOOK: Duration = Duration::from_millis(5);
+
+/// How often a wide manual run looks whether its turn has come.
+const TURN_LOOK: Duration = Duration::from_millis(100);
 
 #[deny(clippy::missing_trait_methods)]
 #[async_trait]
@@ -86,10 +91,15 @@ impl EngineHandle {
         is_flow: bool,
         requester: Requester,
     ) -> Result<Triggered, EngineError> {
+        let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
+        let width =
+            if is_flow { Width::of_flow(&self.inner.shared.current(), job) } else { Width::of_job(&self.inner.shared.current(), job) };
+        while width.is_wide() && !self.take_turn(&name, width) {
+            tokio::time::sleep(TURN_LOOK).await;
+        }
         let at = self.request_time().await?;
         let request = self.inner.request(&requester);
         let run = RunId::at(at, request.id.as_u128());
-        let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
         if self.inner.check_values(job, &parameters, is_flow).is_err() {
             // This ledger may lack a new rule, or the first try of this request.
             self.inner.catch_up().await;
@@ -113,6 +123,22 @@ impl EngineHandle {
             }
             _ => Err(EngineError::NoSuchJob),
         }
+    }
+
+    /// Whether a wide run may start now. A request books no later turn, because its client may leave.
+    fn take_turn(&self, job: &str, width: Width) -> bool {
+        let EngineState { volatile, shared, settings, clock, .. } = &*self.inner;
+        // While the database is down, the wait would have no end.
+        if volatile.database.works() && width.waits_for_database(&shared.current(), settings.unrecorded_max) {
+            return false;
+        }
+        let now = clock.boot_ms();
+        let mut turns = volatile.wide_starts.locked();
+        if turns.next(job) > now {
+            return false;
+        }
+        turns.book(job, width, now);
+        true
     }
 
     pub(super) fn overlay(&self, ledger: &Ledger, run: Run) -> Run {

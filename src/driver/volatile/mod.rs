@@ -10,9 +10,10 @@ pub mod runs;
 pub mod timeline;
 pub mod workers;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
+use chrono_flow_engine::wide::FolderTurns;
 use clocks::Clocks;
 use database::Database;
 use hooks::Hooks;
@@ -27,6 +28,8 @@ pub struct VolatileState {
     pub timeline: Timeline,
     pub database: Database,
     pub hooks: Hooks,
+    /// The pace of wide runs that users start at this controller.
+    pub wide_starts: Mutex<FolderTurns>,
     /// Counts the turns of the main loop.
     pub turns: AtomicU64,
     /// Held while a message starts a job, so that two messages never find the same job free.
@@ -43,6 +46,7 @@ impl VolatileState {
             timeline: Timeline::default(),
             database: Database::default(),
             hooks: Hooks::default(),
+            wide_starts: Mutex::default(),
             turns: AtomicU64::default(),
             job_targets: tokio::sync::Mutex::default(),
         }

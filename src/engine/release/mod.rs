@@ -12,6 +12,7 @@ use chrono_flow_model::level::TIMERS;
 use chrono_flow_model::{JobId, RunId, SessionId, UnixMs};
 
 use super::placement::Fleet;
+use super::wide::{FolderTurns, Width};
 
 /// A release waits this long for further timers, out of its look-ahead.
 const GATHER_MS: i64 = 100;
@@ -34,6 +35,7 @@ const FORGET_SLACK_MS: i64 = 1_000;
 
 pub struct Releases {
     lookahead_ms: i64,
+    unrecorded_max: u64,
     planned_at: UnixMs,
     /// The next look at each job with waiting timers.
     looks: BTreeSet<(UnixMs, JobId)>,
@@ -41,6 +43,7 @@ pub struct Releases {
     /// The first runs of timers that have a slot, or need one.
     runs: BTreeMap<RunId, JobId>,
     paces: BTreeMap<JobId, Pace>,
+    turns: FolderTurns,
 }
 
 /// The first runs of one job's timers.
@@ -51,6 +54,8 @@ struct Pace {
     period: i64,
     ended: u64,
     ended_before: u64,
+    /// The turn that the next wide timer has booked.
+    turn: Option<i64>,
 }
 
 impl Pace {
@@ -67,17 +72,28 @@ impl Pace {
         let wanted = if slots == 0 { 1 } else { per_slot * slots + self.ended + self.ended_before };
         wanted.saturating_sub(self.open)
     }
+
+    /// Whether a wide timer may go now. A job keeps the turn that it has booked, so the jobs of a folder alternate.
+    fn take_turn(&mut self, turns: &mut FolderTurns, job: &str, width: Width, now: UnixMs) -> bool {
+        let turn = self.turn.take().unwrap_or_else(|| turns.book(job, width, now.0));
+        if turn > now.0 {
+            self.turn = Some(turn);
+        }
+        turn <= now.0
+    }
 }
 
 impl Releases {
-    pub fn new(lookahead_ms: i64, ledger: &Ledger) -> Releases {
+    pub fn new(lookahead_ms: i64, unrecorded_max: u64, ledger: &Ledger) -> Releases {
         let mut releases = Releases {
             lookahead_ms,
+            unrecorded_max,
             planned_at: UnixMs::MIN,
             looks: BTreeSet::new(),
             look_times: BTreeMap::new(),
             runs: BTreeMap::new(),
             paces: BTreeMap::new(),
+            turns: FolderTurns::default(),
         };
         ledger.timers().jobs().for_each(|job| releases.look_at_job(ledger, job));
         releases
@@ -138,6 +154,8 @@ impl Releases {
     pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, runs_max: usize) -> Option<Command> {
         // The clock was set back, so the next looks are too far ahead.
         if now < std::mem::replace(&mut self.planned_at, now) {
+            self.turns = FolderTurns::default();
+            self.paces.values_mut().for_each(|pace| pace.turn = None);
             ledger.timers().jobs().for_each(|job| self.look_at_job(ledger, job));
         }
         let mut jobs = Vec::new();
@@ -165,11 +183,23 @@ impl Releases {
         let up_to = now + self.lookahead_ms;
         let mut due = timers.waiting_times(id).take(room as usize).take_while(|at| *at <= up_to).peekable();
         let Some(job) = due.peek().and_then(|_| ledger.job(id)) else { return Vec::new() };
+        let width = Width::of_flow(ledger, id);
+        if width.waits_for_database(ledger, self.unrecorded_max) {
+            return Vec::new();
+        }
         let slots = fleet.takers(&job.spec, |health| health.level >= TIMERS).map(|health| u64::from(health.session.slots)).sum();
         let pace = self.paces.entry(id).or_default();
         pace.is_request = job.spec.http.is_some();
-        let room = pace.room(slots, now);
-        due.take(room as usize).map(|_| fleet.choose_from(TIMERS, ledger, &job, false)).collect()
+        let room = pace.room(slots, now).min(width.open_max().saturating_sub(timers.released_of(id)));
+
+        let mut sessions = Vec::new();
+        for _ in due.take(room as usize) {
+            if width.is_wide() && !pace.take_turn(&mut self.turns, &job.spec.name, width, now) {
+                break;
+            }
+            sessions.push(fleet.choose_from(TIMERS, ledger, &job, false));
+        }
+        sessions
     }
 }
 

@@ -3,6 +3,8 @@
 use chrono_flow_ledger::{Ledger, TimerHold};
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, Timer, UnixMs};
 
+use crate::wide::Width;
+
 #[derive(Clone, PartialEq, Debug)]
 pub struct TimerInfo {
     pub timer: Timer,
@@ -37,7 +39,7 @@ pub enum TimerWait {
     Database,
     /// This is the first of their runs, or a later step of an earlier timer. It can't start yet.
     Run(RunId),
-    /// Earlier ones keep the workers busy.
+    /// Earlier ones keep the workers busy, or the job is wide and waits its turn.
     Busy,
 }
 
@@ -48,19 +50,20 @@ impl TimerInfo {
 }
 
 impl TimerQueue {
-    /// `is_full`: the limit of unrecorded runs is reached.
-    pub fn of(ledger: &Ledger, job: JobId, now: UnixMs, is_full: bool) -> Option<TimerQueue> {
+    pub fn of(ledger: &Ledger, job: JobId, now: UnixMs, unrecorded_max: u64) -> Option<TimerQueue> {
         let state = ledger.timers();
         let len = Some(state.len_of(job)).filter(|len| *len > 0)?;
         let queued =
             || ledger.open_runs_of(job).filter(|run| run.trigger.is_timer() && run.assigned.is_none() && !ledger.is_spread(run.id));
         let first = queued().next();
         let due = state.due_len(job, now) + queued().filter(|run| run.scheduled_at <= now).count() as u64;
+        let is_full =
+            || ledger.unrecorded_len() >= unrecorded_max || Width::of_flow(ledger, job).waits_for_database(ledger, unrecorded_max);
         let wait = match (ledger.timer_hold(job, now), first) {
             (Some(TimerHold::Restore), _) => TimerWait::Hold,
             (Some(TimerHold::Pause), _) => TimerWait::Paused,
             (_, Some(run)) => TimerWait::Run(run.id),
-            _ if is_full => TimerWait::Database,
+            _ if due > 0 && is_full() => TimerWait::Database,
             (Some(TimerHold::Overlap), None) => waiting_step(ledger, job, now).map_or(TimerWait::Overlap, TimerWait::Run),
             (None, None) => TimerWait::Busy,
         };

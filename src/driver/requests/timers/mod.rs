@@ -61,9 +61,8 @@ impl TimersApi for EngineHandle {
     fn timer_queues(&self, job: Option<JobId>) -> Vec<TimerQueue> {
         let ledger = self.inner.shared.current();
         let now = self.inner.clock.wall();
-        let is_full = ledger.unrecorded_len() >= self.inner.settings.unrecorded_max;
         let jobs = job.map_or_else(|| ledger.timers().jobs().collect(), |job| vec![job]);
-        jobs.into_iter().filter_map(|job| TimerQueue::of(&ledger, job, now, is_full)).collect()
+        jobs.into_iter().filter_map(|job| TimerQueue::of(&ledger, job, now, self.inner.settings.unrecorded_max)).collect()
     }
 
     fn timer_memory(&self) -> usize {

@@ -1,8 +1,9 @@
-//! Timers and deliveries (PROTOCOL M): their `edits`, their `waits`, and the `digests` of their failures.
+//! Timers and deliveries (PROTOCOL M): their `edits`, their `waits`, the pace of `wide` ones, and the `digests` of their failures.
 
 mod digests;
 mod edits;
 mod waits;
+mod wide;
 
 use chrono_flow_ledger::{Command, Reply, TimerChange, TimerCommand, TimerResult};
 use chrono_flow_model::{JobId, RunState, TimerEdit, Values};

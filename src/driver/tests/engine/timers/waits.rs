@@ -26,7 +26,7 @@ fn assert_three_in_order(world: &World, job: JobId, from_ms: i64) {
 }
 
 fn backlog(world: &World, job: JobId) -> (u64, Option<TimerWait>) {
-    TimerQueue::of(&world.ledger, job, world.now, false).map(|queue| (queue.due, queue.wait)).unwrap()
+    TimerQueue::of(&world.ledger, job, world.now, 1_000_000).map(|queue| (queue.due, queue.wait)).unwrap()
 }
 
 #[test]

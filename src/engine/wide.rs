@@ -1,0 +1,86 @@
+//! Paces wide work: a start that makes many runs, by its steps and parts (PROTOCOL M6). Pure.
+//!
+//! Slots pace only the runs that start. If a root or a part fails, all others are skipped at once, and each is a row that waits in memory
+//! for the database.
+
+use std::collections::BTreeMap;
+
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::JobId;
+use chrono_flow_model::jobs::folder::top_of;
+
+/// Up to this many runs for each start, the slots of workers are pace enough.
+const NARROW_RUNS_MAX: u64 = 10;
+/// The runs of a job's wide work that may be open.
+const OPEN_RUNS_MAX: u64 = 30_000;
+/// The pace of a top folder. After a rest, it may begin with the runs of `HEAD_START_MS`.
+const RUNS_PER_MS: u64 = 10;
+const HEAD_START_MS: i64 = 2_000;
+/// Even the widest work may fill this part of the limit of unrecorded runs. A busy cluster always has some.
+const UNRECORDED_PART: u64 = 50;
+
+/// The number of runs that one start of a job makes, without retries.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Width(u64);
+
+impl Width {
+    /// With the later steps, as for a timer or a backfill.
+    pub fn of_flow(ledger: &Ledger, root: JobId) -> Width {
+        let steps = ledger.later_steps(root).into_iter().chain([root]);
+        Width(steps.map(|step| Width::of_job(ledger, step).0).sum())
+    }
+
+    pub fn of_job(ledger: &Ledger, job: JobId) -> Width {
+        let Some(fan_out) = ledger.ties(job).and_then(|ties| ties.fan_out) else { return Width(1) };
+        Width(1 + fan_out.shards.map_or_else(|| ledger.sessions().count() as u64, u64::from))
+    }
+
+    pub fn is_wide(self) -> bool {
+        self.0 > NARROW_RUNS_MAX
+    }
+
+    /// How many such starts of one job may be open.
+    pub fn open_max(self) -> u64 {
+        if self.is_wide() { (OPEN_RUNS_MAX / self.0).max(1) } else { u64::MAX }
+    }
+
+    /// The wider the work, the earlier it waits. So it leaves the rest of the limit to the fires of other jobs (PROTOCOL B10).
+    pub fn waits_for_database(self, ledger: &Ledger, unrecorded_max: u64) -> bool {
+        self.is_wide() && ledger.unrecorded_len() > unrecorded_max / self.0.min(UNRECORDED_PART)
+    }
+}
+
+/// The turns of wide starts in each top folder. Times are milliseconds of any one clock.
+#[derive(Default)]
+pub struct FolderTurns {
+    booked_until: BTreeMap<Box<str>, i64>,
+}
+
+impl FolderTurns {
+    /// The time of the next turn for the job with this name. It may be in the past.
+    pub fn next(&self, job: &str) -> i64 {
+        self.booked_until.get(top_of(job)).map_or(i64::MIN, |until| until - HEAD_START_MS)
+    }
+
+    /// Takes the next turn, and returns its time.
+    pub fn book(&mut self, job: &str, width: Width, now: i64) -> i64 {
+        self.booked_until.retain(|_, until| *until > now);
+        let turn = self.next(job).max(now);
+        *self.booked_until.entry(top_of(job).into()).or_insert(now) += width.0.div_ceil(RUNS_PER_MS) as i64;
+        turn
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_jobs_of_a_top_folder_share_their_pace_and_delay_no_other_folder() {
+        let mut turns = FolderTurns::default();
+        let booked = ["a/x", "a/eu/y", "a/x", "a/z", "a/x", "b/x"].map(|job| turns.book(job, Width(10_000), 0));
+        assert_eq!(booked, [0, 0, 0, 1_000, 2_000, 0]);
+        assert_eq!(turns.book("a/x", Width(10_000), 60_000), 60_000);
+        assert_eq!(turns.booked_until.len(), 1);
+    }
+}
