@@ -13,6 +13,7 @@ mod database;
 mod engine;
 mod jobs;
 mod kills;
+mod neighbours;
 mod pages;
 mod process;
 mod scale;
@@ -51,6 +52,7 @@ fn main() -> anyhow::Result<()> {
         ("flows", |effort| support::flows::run::<cluster::Cluster>(effort, 25)),
         ("backfill", support::backfill::run::<cluster::Cluster>),
         ("teams", support::teams::run::<cluster::Cluster>),
+        ("neighbours", neighbours::run),
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),

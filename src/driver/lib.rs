@@ -10,6 +10,7 @@
 //! - `requests` serves the API and the workers. `recorder` copies the ledger into the database. `monitor` watches the cluster.
 //! - `backfills` releases their instants. `secrets` seals and lists stored secrets.
 //! - `notify` sends notifications and traces. `hooks` receives the calls of other services.
+//! - `step_rules` tells both teams if the rule of a step refuses the values of another folder.
 //! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
 //! - `occurrences` reads the work of each due time from the ledger and the history.
 //!
@@ -26,6 +27,7 @@ mod requests;
 mod run_loop;
 mod secrets;
 mod state;
+mod step_rules;
 mod turns;
 mod volatile;
 

@@ -16,9 +16,9 @@ use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
 use super::cache::forms::RecentForms;
 use super::cache::refreshes::Refreshes;
-use super::limits::budget::Budget;
 use super::limits::connections::Places;
 use super::limits::patches::PatchTurns;
+use super::limits::teams::Teams;
 use super::message::job_json::Reading;
 use super::settings::Settings;
 use super::site::{HookSite, Site};
@@ -58,8 +58,7 @@ pub struct ServerState {
     /// A place for each client that follows output.
     pub followers: Arc<Semaphore>,
     pub backups: Arc<Semaphore>,
-    pub bodies: Budget,
-    pub answers: Budget,
+    pub teams: Teams,
     /// Cancelled when the server stops, to end long streams.
     pub stopping: CancellationToken,
 }
@@ -75,7 +74,7 @@ impl Context {
     ) -> Context {
         let places = Places::new(settings.connections_max);
         let followers = Arc::new(Semaphore::new(settings.followers_max));
-        let (bodies, answers) = (Budget::new(settings.bodies_bytes_max), Budget::new(settings.answers_bytes_max));
+        let teams = Teams::new(settings.bodies_bytes_max, settings.answers_bytes_max);
         let shared = ServerState {
             refusals: Refusals::default(),
             providers: Providers::new(settings.oidc.clone()),
@@ -87,8 +86,7 @@ impl Context {
             patches: PatchTurns::default(),
             followers,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
-            bodies,
-            answers,
+            teams,
             refreshes: Refreshes::default(),
             recent_forms: RecentForms::default(),
             stopping,

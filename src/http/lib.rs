@@ -19,6 +19,7 @@
 //! - Everything that a client sends is limited in size and time before it is processed. So is every wait for a client.
 //! - The limits for connections and memory apply to all clients together. If they are reached, the server closes connections of clients
 //!   that keep it waiting.
+//! - A handler runs on the threads of its caller's team, so it may calculate for as long as it needs. It delays no other team.
 //! - Every request gets a response. If a handler panics, the response is 500, and the process continues.
 //! - Jobs can be read and written while the database is down. Older runs are missing then, and the response says so.
 //!

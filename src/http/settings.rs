@@ -7,9 +7,9 @@ use crate::oidc;
 pub const CONNECTIONS_MAX_DEFAULT: usize = 512;
 /// Maximum number of clients that follow output. Lower than the number of connections, so that others can still connect.
 pub const FOLLOWERS_MAX_DEFAULT: usize = 256;
-/// Maximum size of all request bodies together, without small ones.
+/// Maximum size of the request bodies of one team together, without small ones.
 pub const BODIES_BYTES_MAX_DEFAULT: usize = 32 * 1024 * 1024;
-/// Maximum memory for all lists and outputs, until they are sent.
+/// Maximum memory for the lists and outputs of one team, until they are sent.
 pub const ANSWERS_BYTES_MAX_DEFAULT: usize = 128 * 1024 * 1024;
 /// The timeout for a client that sends no request or does not read its response. Also the timeout for the head of a request.
 pub const IDLE_MS_DEFAULT: u64 = 30_000;

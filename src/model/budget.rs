@@ -1,4 +1,4 @@
-//! Limits the work for one reader. Long loops call [`spend`]. Inside [`Budget::run`], it abandons the work if the budget is used up, or
+//! Limits the work for one request. Long loops call [`spend`]. Inside [`Budget::run`], it abandons the work if the budget is used up, or
 //! if nobody waits for the result any more. Everywhere else it does nothing, so decisions are never cut short.
 //!
 //! The work is abandoned by unwinding. So it must change nothing that outlives it, such as a cache.
@@ -55,6 +55,13 @@ impl Budget {
 /// Counts a step of a few microseconds.
 pub fn spend() {
     if !CURRENT.with_borrow(|current| current.as_ref().is_none_or(Budget::take_step)) {
+        resume_unwind(Box::new(Abandoned));
+    }
+}
+
+/// For costly work that must be done whole: it waits its turn, but is never refused. So only the end of the budget abandons it.
+pub fn end_if_unwanted() {
+    if CURRENT.with_borrow(|current| current.as_ref().is_some_and(|budget| budget.is_ended.load(Ordering::Relaxed))) {
         resume_unwind(Box::new(Abandoned));
     }
 }

@@ -38,6 +38,7 @@ const FORMATS: &[Format] = &[
     ("label-value", "text without control characters", has_no_control),
     ("env-name", "names without `=` that don't start with CHRONO_FLOW_", |text| !text.contains('=') && !text.starts_with("CHRONO_FLOW_")),
     ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", is_secret_name),
+    ("secret-path", "a name of letters, digits, `.`, `_` and `-`, not starting with a dot, or a path such as `ops/slack`", is_secret_path),
     ("header-name", "names of letters, digits and hyphens", |text| {
         text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
     }),
@@ -148,6 +149,12 @@ pub fn takes(schema: &Value, kind: &str) -> bool {
 /// Whether a name has only the characters that `{"secret": …}` allows.
 pub(crate) fn is_secret_name(name: &str) -> bool {
     !name.starts_with('.') && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+/// The same, with a folder in front if it has one.
+fn is_secret_path(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    is_secret_name(name) && has_no_control(path) && !path.split('/').any(is_blank)
 }
 
 /// Whether the schema accepts a text, or `{"secret": …}` instead.

@@ -11,7 +11,7 @@ use crate::testing;
 /// and about hung runs, `Command::ImportSettings`, `Command::Resume`, and the labels that admins give to workers. Level 5 added flows.
 /// Level 6 added calendars, several expressions in a schedule, skips, backfills and the last success. Level 7 added the health of jobs,
 /// repairs, reminders, `needs` without `within_s`, `ignore_warnings`, the stay of workers, and grouped messages about the cluster.
-/// Level 8 added the count of late failures, and the mark in the database before an import.
+/// Level 8 added the count of late failures, the mark in the database before an import, and the audit record of a move.
 const LEVEL_MAX: u32 = 8;
 
 /// The level of flows, fan-outs and locks, for controllers and workers.
@@ -33,6 +33,8 @@ pub const CONTAINERS: u32 = 7;
 pub const LATE_FAILURES: u32 = 8;
 /// From this level on, every leader marks the database before a new ledger reads it.
 pub const MARKED_IMPORTS: u32 = 8;
+/// From this level on, a job that moves to another folder gets a second record in the audit, with its new name.
+pub const AUDITED_MOVES: u32 = 8;
 /// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
 pub const LARGE_CLUSTERS: u32 = 6;
 

@@ -46,6 +46,6 @@ pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, Reco
 
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;
-pub use scan::{Read, RunSelection, Scan, Scanned};
+pub use scan::{Read, RunSelection, Scan, Scanned, rows_of_page};
 pub use writer::timers::{StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 pub use writer::{HistorySize, HistoryWriter, Pruned, Spared};

@@ -8,6 +8,8 @@ use std::collections::BinaryHeap;
 
 use uuid::Uuid;
 
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::runs::size;
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{JobId, Run, RunId, Trigger};
 
@@ -15,9 +17,12 @@ use super::filter::{RunCursor, RunFilter};
 
 /// This many lists are read at once.
 const AT_ONCE: usize = 4;
-/// The first read of a list has its share of the limit, but at least this many rows. Each further read doubles, up to the maximum.
+/// The first read of a list has its share of the limit, within these bounds. It is small, because each row may have 64 KiB of parameters.
 const READ_ROWS_MIN: usize = 8;
-const READ_ROWS_MAX: usize = 1_000;
+const FIRST_READ_ROWS_MAX: usize = 128;
+/// Each further read doubles, up to this many rows, or about this many bytes.
+const READ_ROWS_MAX: usize = 512;
+const READ_BYTES_MAX: usize = PAGE_BYTES_MAX / AT_ONCE;
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RunSelection {
@@ -72,7 +77,7 @@ pub struct Read {
     pub rows: usize,
 }
 
-/// Merges lists until it has found `limit` runs.
+/// Merges lists until it has found `limit` runs, or a page of bytes.
 pub struct Scan {
     top: RunCursor,
     limit: usize,
@@ -85,7 +90,7 @@ pub struct Scan {
 impl Scan {
     pub fn new(filter: &RunFilter, after: Option<RunCursor>, limit: usize, lists: &[Option<JobId>]) -> Scan {
         let (top, limit) = (RunCursor::top(filter.until, after), limit.max(1));
-        let rows = limit.div_ceil(lists.len().max(1)).max(limit.min(READ_ROWS_MIN)) + 1;
+        let rows = limit.div_ceil(lists.len().max(1)).clamp(limit.min(READ_ROWS_MIN), FIRST_READ_ROWS_MAX) + 1;
         let reads = lists.iter().map(|job| Read { after: top, job: *job, rows }).collect();
         Scan { top, limit, found: Vec::new(), reads, rows_read: 0 }
     }
@@ -111,11 +116,14 @@ impl Scan {
         self.rows_read += runs.len();
         if let ([.., last, unread], true) = (&runs[..], runs.len() >= read.rows) {
             let after = between(RunCursor::of(unread), RunCursor::of(last));
-            self.reads.push(Read { after, rows: (2 * read.rows).min(READ_ROWS_MAX).max(read.rows), ..read });
+            let largest = runs.iter().map(size::of_run).max().unwrap_or_default();
+            let fitting = READ_BYTES_MAX / largest.max(1);
+            self.reads.push(Read { after, rows: (2 * read.rows).min(fitting).clamp(2, READ_ROWS_MAX), ..read });
             runs.pop();
         }
         self.found.extend(runs.into_iter().filter(is_wanted));
         self.found.sort_by_key(|run| Reverse(RunCursor::of(run)));
+        self.limit = self.limit.min(rows_of_page(&self.found).unwrap_or(usize::MAX));
         // One more run shows that there is a next page.
         self.found.truncate(self.limit + 1);
     }
@@ -129,6 +137,18 @@ impl Scan {
         }
         Scanned { runs, end, rows_read: self.rows_read }
     }
+}
+
+/// The number of the first runs that fill a page by their bytes. None if all together don't.
+pub fn rows_of_page(runs: &[Run]) -> Option<usize> {
+    let mut bytes = 0;
+    for (index, run) in runs.iter().enumerate() {
+        bytes += size::of_run(run);
+        if bytes >= PAGE_BYTES_MAX {
+            return Some(index + 1);
+        }
+    }
+    None
 }
 
 /// A position above `low`, and at most `high`. It has as little of the id as possible, because the caller may not see this run.
@@ -191,6 +211,22 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_scan_of_large_rows_ends_at_a_page_of_bytes() {
+        let mut all = history();
+        for run in &mut all {
+            run.parameters.insert("P".into(), "x".repeat(60_000));
+        }
+        let (mut found, mut after) = (Vec::new(), None);
+        while found.is_empty() || after.is_some() {
+            let scanned = scan(&all, &RunSelection::default(), &[None], after, (10_000, 9_999));
+            assert!(scanned.runs.len() <= 140 && scanned.rows_read < 200, "{} of {}", scanned.runs.len(), scanned.rows_read);
+            found.extend(scanned.runs);
+            after = scanned.end;
+        }
+        assert!(found == all);
     }
 
     #[test]

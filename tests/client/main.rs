@@ -36,6 +36,7 @@ mod makers;
 mod members;
 mod mistakes;
 mod names;
+mod neighbours;
 mod notified;
 mod occurrences;
 mod old_programs;

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::server::{Place, eventually};
 use crate::shell::Shell;
+use crate::teams::Teams;
 use crate::terminal::Terminal;
 
 fn set(api: &Api, path: &str, value: &str) -> Value {
@@ -223,4 +224,99 @@ fn a_value_is_masked_in_the_quotes_of_a_shell() {
         let output = run(&api, &api.put(job))["output"].to_string();
         assert!(output.contains("***") && !output.contains("horse"), "{output}");
     }
+}
+
+#[test]
+fn the_parts_and_the_escaped_forms_of_a_secret_are_masked_and_fail_no_values() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    set(&api, "settings", "HOST=db.example.com\nexport DB_PASSWORD='first/example+value'\n");
+    set(&api, "db", r"Xk9\tR7\\pQ2!mZ");
+    let command = r#"eval "$SETTINGS"; echo "$HOST $DB_PASSWORD $DB"
+        echo "$DB_PASSWORD" | sed 's|/|\\/|'; echo "$DB_PASSWORD" | sed 's|/|%2F|; s|+|%2b|'
+        echo "PASSWORD=$DB_PASSWORD" > "$CHRONO_FLOW_VALUES""#;
+    let env = json!({"SETTINGS": {"secret": "settings"}, "DB": {"secret": "db"}});
+    let job = api.create(json!({"name": "root", "command": command, "env": env}));
+    api.create(json!({"name": "step", "command": "true", "after": ["root"]}));
+    let run = run(&api, &job);
+    assert_eq!((&run["state"], &run["output"]), (&json!("succeeded"), &json!("db.example.com *** ***\n***\n***\n")));
+    assert!(!server.log().concat().contains("first"));
+}
+
+#[test]
+fn a_kept_run_can_have_the_largest_secrets() {
+    let place = Place::new();
+    let mut server = place.start_with(&["--keep-runs-s", "60"], &[]);
+    let api = server.api();
+    // With its quoted forms, this does not fit into a message to the guardian.
+    let value = |number: usize| format!("{number} 'a' \"b\"\n").repeat(6_000);
+    (0..8).for_each(|number| drop(set(&api, &format!("S{number}"), &value(number))));
+    let env = Value::from_iter((0..8).map(|number| (format!("S{number}"), json!({"secret": format!("S{number}")}))));
+    let kept = LongRun::start(&api, r#"await go; printf '<%s>' "$S1"; await end; printf '<%s>' "$S7""#, json!({"env": env}));
+    server.hand_over();
+    kept.allow("go");
+    let server = place.start();
+    kept.allow("end");
+    kept.wait_state(&server.api(), "succeeded");
+    let output = server.api().output(&kept.id);
+    assert_eq!(output.replace('*', ""), "<><>");
+}
+
+#[test]
+fn a_very_short_value_is_a_warning_for_the_one_who_sets_it() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    for (value, is_short) in [("prod", true), (" 1 ", true), ("horse", false)] {
+        let saved = admin.form("/ui/secrets", &format!("path=a/env&secret_value={value}"));
+        let texts = [
+            admin.send("PUT", "/secrets/a/env", json!({"value": value})).text,
+            admin.shell.run_with_input(&["secret", "set", "a/env"], value).err,
+            admin.get(saved.header("location").unwrap()).text,
+        ];
+        assert_eq!(texts.map(|text| text.contains("[short_secret]")), [is_short; 3], "{value}");
+        assert!(!admin.get("/ui/secrets?saved=a/env").text.contains("[short_secret]"));
+    }
+}
+
+#[test]
+fn an_admins_target_can_use_a_secret_that_no_job_gets_and_is_warned_of_others() {
+    let files = tempfile::tempdir().unwrap();
+    let inbox = Inbox::new(Manner::Answers(200));
+    fs::create_dir(files.path().join("alerts")).unwrap();
+    fs::write(files.path().join("alerts/filed"), inbox.url()).unwrap();
+    let teams = Teams::with(&[("CHRONO_FLOW_SECRETS_DIR", files.path().to_str().unwrap())]);
+    let (admin, api) = (teams.admin(), teams.server.api());
+    let store = |path: &str| admin.send("PUT", &format!("/secrets/{path}"), json!({"value": inbox.url()})).text;
+    let target = |path: &str| json!({"kind": "slack", "url": {"secret": path}, "folders": ["a"]});
+    for path in ["chat", "a/chat", "alerts/chat"] {
+        store(path);
+    }
+    reader(&api, "a/deep/job", "chat");
+    for (path, is_open) in [("chat", true), ("a/chat", true), ("alerts/chat", false), ("alerts/filed", false)] {
+        let url = json!({"secret": path});
+        let saved = admin.form("/ui/targets", &format!("name=t&kind=slack&folders=a&url={url}"));
+        let texts = [
+            admin.get(saved.header("location").unwrap()).text,
+            admin.shell.run(&["target", "set", "t", "kind=slack", "folders=a", &format!("url={url}")]).err,
+            admin.send("PUT", "/targets/t", target(path)).text,
+        ];
+        assert_eq!(texts.map(|text| text.contains("[target_secret_open]")), [is_open; 3], "{path}");
+        admin.send("POST", "/targets/t/test", json!({})).expect(204);
+    }
+    admin.send("PUT", "/targets/t", target("later")).expect(200);
+    assert!(store("later").contains("[target_secret_open]"));
+    admin.send("PUT", "/targets/t", target("alerts/chat")).expect(200);
+    admin.delete("/secrets/alerts/chat").expect(409);
+
+    // Nobody else can name a path.
+    let owner = teams.caller(&[("owner", "a")]);
+    for path in ["alerts/chat", "a/chat", "../alerts/chat"] {
+        owner.send("PUT", "/targets/own", target(path)).expect(422);
+        owner.send("POST", "/jobs", json!({"name": "a/peek", "command": "x", "env": {"S": {"secret": path}}})).expect(422);
+    }
+    owner.send("PUT", "/targets/t", target("chat")).expect(403);
+    assert!(!owner.get("/secrets").text.contains("alerts"));
+    admin.send("PUT", "/targets/t", target("alerts/../alerts/filed")).expect(200);
+    admin.send("POST", "/targets/t/test", json!({})).expect(409);
 }

@@ -11,6 +11,7 @@ mod backup;
 mod balance;
 mod calendars;
 mod container_jobs;
+mod costly;
 mod crash;
 mod damage;
 mod delivered;

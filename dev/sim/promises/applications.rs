@@ -150,7 +150,7 @@ impl User<'_> {
     fn use_hook(&mut self, Job { id, spec, .. }: Job) {
         let name = format!("hook-{id}");
         let life = self.sim.controllers[&self.controller].life.as_ref();
-        let exists = life.is_some_and(|life| life.engine.hook(&name).is_some());
+        let exists = life.is_some_and(|life| life.engine.hook(&name, &|_| true).is_some());
         match self.random.below(12) {
             choice if choice == 0 || !exists => {
                 let parameters = if spec.parameters.contains_key("A") { json!({"A": "/a"}) } else { json!({}) };

@@ -239,7 +239,7 @@ impl Changes {
             runs_before: before.map(|before| runs(&before.unwrap_or_else(Value::Object), &self.calendars_before)).unwrap_or_default(),
             runs_after: runs(&whole, &self.calendars_after),
             rank: (0, 0),
-            note: is_broken.then_some("saved again, because it can start nothing now"),
+            note: is_broken.then_some("saved again, because it refuses calls"),
             effects: Vec::new(),
         });
     }

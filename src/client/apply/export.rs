@@ -1,18 +1,36 @@
 //! `chrono-flow export`: prints everything that `apply` can create.
 
+use serde_json::Value;
+
 use crate::api::Api;
 use crate::cli::Format;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::documents::export::{Export, Exported};
+use chrono_flow_api::documents::kinds::HOOK;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_model::Permit;
+use chrono_flow_model::hooks::HookInfo;
 
-use super::existing::{list, sees_secrets};
+use super::existing::{list, rights, sees_secrets};
 
 pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
     let (folder, is_json) = (folder.filter(|folder| *folder != "/"), screen.format == Format::Json);
-    let mut export = Export::new(is_json, sees_secrets(&api.get("/whoami")?.read()?));
+    let who = api.get("/whoami")?.read()?;
+    let mut export = Export::new(is_json, sees_secrets(&who));
+    let rights = rights(&who);
+    // An owner also sees the hooks of other folders that start its jobs, but could not apply them.
+    let is_foreign = |hook: &Value| {
+        let name = hook[field!(HookInfo, name)].as_str().unwrap_or_default();
+        rights.as_ref().is_some_and(|rights| !rights.over_name(name).has(Permit::Inspect))
+    };
     for kind in Export::kinds(folder) {
-        match list(api, kind, folder, |thing| export.add(kind, &thing, screen.now)) {
+        let add = |thing: Value| {
+            if kind.key != HOOK || !is_foreign(&thing) {
+                export.add(kind, &thing, screen.now);
+            }
+        };
+        match list(api, kind, folder, add) {
             Err(refused) if refused.is("forbidden") && !kind.is_in_folders => export.leave_out(kind),
             listed => listed?,
         }

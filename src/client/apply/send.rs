@@ -80,7 +80,7 @@ pub fn foreseen_warnings(api: &Api, steps: &[Step]) -> Vec<(Place, Warning)> {
         // A job that is too large for a batch is passed over.
         let (asked, later) = rest.split_at(jobs.len().max(1));
         let ask = Ask::send("POST", "/jobs/check", Some(json!(NewJobs { jobs }))).repeatable();
-        let Ok(BatchWarnings { results }) = api.call(&ask).and_then(|answer| answer.read()) else { break };
+        let Ok(BatchWarnings { results, .. }) = api.call(&ask).and_then(|answer| answer.read()) else { break };
         for (step, warnings) in asked.iter().zip(results) {
             let named = |it: Warning| Warning { text: format!("job `{}`: {}", step.name, it.text), ..it };
             found.extend(warnings.details.into_iter().filter_map(|it| Some((step.place.clone()?, named(it)))));

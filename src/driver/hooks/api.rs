@@ -1,23 +1,27 @@
 //! Reads and writes hooks. A key is sealed on the controller that has received it, like a stored secret.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use uuid::Uuid;
 
 use crate::state::peers::secret_keys;
 use crate::state::shared::{EngineHandle, EngineState};
+use crate::step_rules::refusals::{self, Source};
 use chrono_flow_engine::api::{EngineError, FlowError, HooksApi, Requester};
 use chrono_flow_ledger::{Command, Reply};
-use chrono_flow_model::hooks::{Call, CallCount, Hook, HookAnswer, HookInfo, Refused, StoredHook, key_path};
+use chrono_flow_model::hooks::{Call, CallCount, Hook, HookAnswer, HookInfo, Refused, StoredHook, is_in_folder_of, key_path};
 use chrono_flow_model::jobs::folder::top_of;
-use chrono_flow_model::settings::{HOOK, HOOK_KEY};
-use chrono_flow_model::{JobId, Misfit};
+use chrono_flow_model::settings::{HOOK, HOOK_KEY, STEP_REFUSAL};
+use chrono_flow_model::{AuditObject, JobId, Misfit};
 
 use super::binding::{self, NO_KEY};
 
 /// In each top folder, so that no team uses up the room of another.
 const HOOKS_MAX: usize = 500;
+/// The actions in the audit of a job: a hook of another folder is saved or gets a key, and it no longer starts the job.
+const HOOK_JOB: &str = "hook_job";
+const UNHOOK_JOB: &str = "unhook_job";
 
 #[deny(clippy::missing_trait_methods)]
 #[async_trait]
@@ -28,11 +32,26 @@ impl HooksApi for EngineHandle {
         binding::names(&ledger).filter(|name| job.is_none_or(|job| is_for(*name, job))).map(str::to_owned).collect()
     }
 
-    fn hook(&self, name: &str) -> Option<HookInfo> {
+    fn hooks_reaching(&self, jobs: &[String]) -> BTreeSet<String> {
+        binding::reaching(&self.inner.shared.ledger(), jobs)
+    }
+
+    fn job_of_hook(&self, name: &str) -> Option<JobId> {
         let ledger = self.inner.shared.current();
-        let info = binding::info(&ledger, name)?;
+        binding::job_of(&ledger, name, &ledger.value(HOOK, name)?)
+    }
+
+    fn hook(&self, name: &str, sees: &dyn Fn(&str) -> bool) -> Option<HookInfo> {
+        let ledger = self.inner.shared.current();
+        let info = binding::info(&ledger, name, sees)?;
         let problem = info.problem.or_else(|| self.inner.key_of_hook(&ledger, name).is_none().then(|| NO_KEY.to_owned()));
+        let problem = problem.or_else(|| refusals::problem(&ledger, info.job_id?, name));
         Some(HookInfo { problem, ..info })
+    }
+
+    async fn dismiss_step_refusal(&self, name: &str) -> Result<bool, EngineError> {
+        let Some(unset) = self.job_of_hook(name).and_then(|job| self.inner.unset_step_refusal(job, name)) else { return Ok(false) };
+        self.inner.keep(vec![unset]).await.map(|()| true)
     }
 
     async fn hook_calls(&self, names: &[String]) -> BTreeMap<String, Vec<CallCount>> {
@@ -42,8 +61,16 @@ impl HooksApi for EngineHandle {
     async fn set_hook(&self, name: &str, hook: Hook, job_id: JobId, key: Option<&str>, requester: Requester) -> Result<(), EngineError> {
         let inner = &self.inner;
         inner.check_hook(name, &hook, job_id, key)?;
-        let mut commands = vec![inner.put(HOOK, name, Some(&StoredHook { hook, job_id }), &requester)?];
+        let stored = StoredHook { hook, job_id };
+        let mut commands = vec![inner.put(HOOK, name, Some(&stored), &requester)?];
         commands.extend(inner.audited(&requester, HOOK.writer.action(true), name));
+        let left = self.job_of_hook(name).filter(|old| *old != job_id);
+        let of_left = left.and_then(|old| inner.audited_for_job(&requester, UNHOOK_JOB, old, name));
+        for record in of_left.into_iter().chain(inner.audited_for_job(&requester, HOOK_JOB, job_id, name)) {
+            // The ledger keeps a record only if the command before it succeeds.
+            commands.extend([inner.put(HOOK, name, Some(&stored), &Requester::default())?, record]);
+        }
+        commands.extend(inner.unset_step_refusal(job_id, name));
         if let Some(key) = key {
             commands.extend(inner.put_key(name, key, &requester)?);
         }
@@ -55,12 +82,17 @@ impl HooksApi for EngineHandle {
 
     async fn set_hook_key(&self, name: &str, key: &str, requester: Requester) -> Result<(), EngineError> {
         self.inner.shared.current().value(HOOK, name).map_or(Ok(()), |stored| stored.hook.verify.check_key(key)).map_err(invalid)?;
-        self.inner.keep(self.inner.put_key(name, key, &requester)?).await
+        let mut commands = self.inner.put_key(name, key, &requester)?;
+        if let Some(record) = self.job_of_hook(name).and_then(|job| self.inner.audited_for_job(&requester, HOOK_JOB, job, name)) {
+            commands.extend([self.inner.sealed_key(name, key, &requester)?, record]);
+        }
+        self.inner.keep(commands).await
     }
 
     async fn delete_hook(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
         let mut commands = vec![self.inner.unset(HOOK_KEY, &key_path(name)), self.inner.unset(HOOK, name)];
         commands.extend(self.inner.audited(&requester, HOOK.writer.action(false), name));
+        commands.extend(self.job_of_hook(name).and_then(|job| self.inner.audited_for_job(&requester, UNHOOK_JOB, job, name)));
         self.inner.keep(commands).await
     }
 
@@ -92,17 +124,37 @@ impl EngineState {
     }
 
     fn put_key(&self, name: &str, key: &str, requester: &Requester) -> Result<Vec<Command>, EngineError> {
+        let put = self.sealed_key(name, key, requester)?;
+        // The first key is part of the creation.
+        let audit =
+            self.shared.current().setting(HOOK.name, name).and_then(|_| self.audited(requester, HOOK_KEY.writer.action(true), name));
+        Ok([put].into_iter().chain(audit).collect())
+    }
+
+    /// The command that stores a key.
+    fn sealed_key(&self, name: &str, key: &str, requester: &Requester) -> Result<Command, EngineError> {
         let path = key_path(name);
         let sealed =
             secret_keys(self.peers.secret().as_deref()).seal(&path, key, Uuid::new_v4(), self.clock.wall(), requester.author.clone());
         let no_secret = "hooks need a cluster secret. Give every controller one with `--cluster-secret-file`";
         let sealed = sealed.ok_or_else(|| EngineError::Conflict(no_secret.into()))?;
         // With the id of the request, the ledger would take it for a repetition of the hook.
-        let put = self.put(HOOK_KEY, &path, Some(&sealed), &Requester::default())?;
-        // The first key is part of the creation.
-        let audit =
-            self.shared.current().setting(HOOK.name, name).and_then(|_| self.audited(requester, HOOK_KEY.writer.action(true), name));
-        Ok([put].into_iter().chain(audit).collect())
+        self.put(HOOK_KEY, &path, Some(&sealed), &Requester::default())
+    }
+
+    /// The record for the owners of a job. None if they all read the record of the hook itself.
+    fn audited_for_job(&self, requester: &Requester, action: &str, job: JobId, hook: &str) -> Option<Command> {
+        let name = self.shared.current().packed_job(job)?.head().name.to_owned();
+        if is_in_folder_of(hook, &name) {
+            return None;
+        }
+        self.audited(requester, action, AuditObject::Job { job, name: &format!("{name}, by the hook {hook}") })
+    }
+
+    fn unset_step_refusal(&self, job: JobId, hook: &str) -> Option<Command> {
+        let key = refusals::key(job, Source::Hook(hook));
+        let is_noted = self.shared.current().setting(STEP_REFUSAL.name, &key).is_some();
+        is_noted.then(|| self.unset(STEP_REFUSAL, &key))
     }
 }
 

@@ -6,11 +6,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::state::peers::secret_keys;
 use crate::state::shared::EngineState;
+use crate::step_rules::refusals::Source;
 use chrono_flow_engine::api::EngineError;
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::RunId;
-use chrono_flow_model::hooks::{Call, CallResult, HookAnswer, Refused, Selection, StoredHook, Verified, key_path};
+use chrono_flow_model::hooks::{Call, CallResult, HookAnswer, Refused, Selection, StoredHook, Verified, is_in_folder_of, key_path};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
+use chrono_flow_model::{JobId, RunId, Values};
 
 use super::binding::{NO_KEY, job_to_start};
 
@@ -32,15 +33,26 @@ impl EngineState {
             Selection::Start(parameters) => parameters,
             Selection::Filtered(why) => return Ok(HookAnswer { result: CallResult::Filtered, run_id: None, reason: Some(why) }),
         };
-        let job = job_to_start(&ledger, name, &stored).map_err(|problem| CallResult::Broken.because(problem))?;
+        let sees = |job: &str| is_in_folder_of(job, name);
+        let job = job_to_start(&ledger, name, &stored, &sees).map_err(|problem| CallResult::Broken.because(problem))?;
+        let sees_job = ledger.packed_job(job).is_some_and(|job| sees(job.head().name));
         drop(ledger);
-        self.check_values(job, &parameters, true).map_err(refusal)?;
+        let refusal = |error| refusal(error, name, sees_job);
+        self.check_delivered_values(name, job, &parameters).await.map_err(refusal)?;
         let rate = stored.hook.rate_per_minute;
         if !self.is_within_rate(name, rate) {
             return Err(CallResult::Limited.because(format_args!("the hook has reached its `rate_per_minute` of {rate}")));
         }
         let delivered = self.accept_delivery(job, &verified.key(name), verified.ids, parameters).await.map_err(refusal)?;
         Ok(answer(if delivered.is_new { CallResult::Accepted } else { CallResult::Repeated }, delivered.run))
+    }
+
+    async fn check_delivered_values(&self, name: &str, job: JobId, parameters: &Values) -> Result<(), EngineError> {
+        let checked = self.check_values(job, parameters, true);
+        if let Err(EngineError::Flow(error)) = &checked {
+            self.note_step_refusal(job, Source::Hook(name), error).await;
+        }
+        checked
     }
 
     /// Makes the ledger current. Only a sender with the key may keep the server waiting for that.
@@ -81,10 +93,15 @@ fn answer(result: CallResult, run: RunId) -> HookAnswer {
     HookAnswer { result, run_id: Some(run), reason: None }
 }
 
-/// The sender learns no names of jobs.
-fn refusal(error: EngineError) -> Refused {
+/// The sender learns no names of jobs. The viewers of the hook read the reason too, so it has only the rules and limits of their folder.
+fn refusal(error: EngineError, hook: &str, sees_job: bool) -> Refused {
     match error {
-        EngineError::Flow(error) if error.field.is_some() => CallResult::Invalid.because(error.cause),
+        EngineError::Flow(error) if error.field.is_some() => {
+            let is_of_step = !error.jobs.is_empty();
+            let sees_rule = if is_of_step { error.jobs.iter().all(|step| is_in_folder_of(step, hook)) } else { sees_job };
+            CallResult::Invalid.because(if sees_rule { error.cause } else { error.without_rule(is_of_step).cause })
+        }
+        EngineError::Flow(_) | EngineError::Busy(_) if !sees_job => CallResult::Limited.because("too many deliveries wait"),
         EngineError::Flow(error) => CallResult::Limited.because(error.cause),
         EngineError::Busy(why) => CallResult::Limited.because(why),
         EngineError::NoSuchJob => CallResult::Broken.because("the hook's job was deleted"),

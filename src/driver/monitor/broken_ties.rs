@@ -1,5 +1,6 @@
 //! Finds the jobs that name a deleted job, a missing lock or a missing calendar, and the workers that are too old for flows.
-//! It also reports the jobs without a worker, the hooks that can start nothing, and an invariant that `apply` has found broken.
+//! It also reports the jobs without a worker, the hooks that can start nothing, the steps that refuse the values of other folders, and an
+//! invariant that `apply` has found broken.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::hooks::binding;
 use crate::state::shared::EngineState;
+use crate::step_rules::refusals;
 use chrono_flow_engine::query::troubles::{trouble, unmatched};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::level::FLOWS;
@@ -42,6 +44,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
         inner.forget_deleted_hooks();
         let has_hooks = ledger.has_begun() && binding::names(&ledger).next().is_some();
         let hooks = if has_hooks { inner.look_aside(ledger.clone(), binding::broken).await } else { None };
+        let steps = if refusals::are_noted(&ledger) { inner.look_aside(ledger.clone(), refusals::trouble).await } else { None };
         // During an import, a parent may still come.
         let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
         let mut found = if has_ties {
@@ -56,7 +59,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
             of_jobs("calendar_missing", "some jobs name calendars that don't exist", means, lacking)
                 .map(|found| found.advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")),
         );
-        found.extend(broken.into_iter().chain(unmatched).chain(hooks));
+        found.extend(broken.into_iter().chain(unmatched).chain(hooks).chain(steps));
         *inner.job_health.broken_ties.locked() = found;
         inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }

@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use crate::state::members::IN_PROCESS;
 use crate::state::shared::EngineState;
+use crate::step_rules::refusals;
 use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_engine::query::troubles::credentials;
 use chrono_flow_engine::zone_rules;
 use chrono_flow_ledger::{Command, Ledger};
 use chrono_flow_model::limits::DAY_MS;
-use chrono_flow_model::settings::{FINDINGS, TOKEN_USED};
+use chrono_flow_model::settings::{FINDINGS, STEP_REFUSAL, TOKEN_USED};
 use chrono_flow_model::{Token, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
@@ -81,6 +82,7 @@ fn changes(inner: &EngineState, ledger: &Ledger, now: UnixMs) -> Result<Vec<Comm
     if inner.is_licensed() {
         let noted = ledger.settings_of(TOKEN_USED.name).map(|(id, _)| id);
         commands.extend(noted.filter(|id| credentials::of_token(ledger, id, now - DAY_MS).is_none()).map(|id| inner.unset(TOKEN_USED, id)));
+        commands.extend(refusals::expired(ledger, now).map(|key| inner.unset(STEP_REFUSAL, key)));
     }
     commands.truncate(COMMANDS_MAX);
     Ok(commands)

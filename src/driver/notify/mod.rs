@@ -25,6 +25,7 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 use chrono_flow_model::input::encoding;
+use chrono_flow_model::secrets::escapes;
 use chrono_flow_model::text::visible;
 use chrono_flow_model::{EnvValue, Target, TargetKind, UnixMs};
 use chrono_flow_platform::net::{Allowed, Client, Dialer};
@@ -188,29 +189,33 @@ impl Mailer {
 
 impl Secrets {
     /// Masks the secrets in an error, because many servers repeat the request.
-    fn hide(&self, mut why: String) -> String {
+    fn hide(&self, why: String) -> String {
         let url = self.url.as_deref().and_then(|url| Url::parse(url).ok());
-        let password = url.as_ref().and_then(Url::password).map(|password| percent_decode_str(password).decode_utf8_lossy());
-        if let Some(password) = password.filter(|password| password.len() >= SECRET_CHARS_MIN) {
-            why = why.replace(&*password, "***");
-        }
+        let mut parts = Vec::from_iter(url.as_ref().and_then(Url::password));
         for secret in self.url.iter().chain(&self.key) {
             // Keeps the host of a URL, because it is not secret and shows which target has failed.
             let (scheme, rest) = secret.split_once("://").unwrap_or(("", secret));
             let host = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest).split(['/', '?', ':']).next();
             let host = host.filter(|_| !scheme.is_empty()).unwrap_or_default();
-            let parts = rest.split(['/', '?', '&', '=', ':', '@']).filter(|part| part.len() >= SECRET_CHARS_MIN && *part != host);
-            for part in parts {
-                why = why.replace(part, "***");
-            }
+            parts.extend(rest.split(['/', '?', '&', '=', ':', '@']).filter(|part| *part != host));
         }
-        visible(&why).into_owned()
+        let decoded = Vec::from_iter(parts.iter().map(|part| percent_decode_str(part).decode_utf8_lossy()));
+        parts.extend(decoded.iter().map(|part| &**part));
+        parts.retain(|part| part.len() >= SECRET_CHARS_MIN);
+        visible(&escapes::hide(&why, &parts)).into_owned()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_contains_no_escaped_secret() {
+        let secrets = Secrets { url: Some("https://a.example/in?token=k3J%2B9xQm2".into()), key: Some("tk_ü\"+abcdef".into()) };
+        let said = r#"k3J+9xQm2 k3J%2b9xQm2 tk_\u00fc\"+abcdef tk_%C3%BC%22%2Babcdef"#;
+        assert_eq!(secrets.hide(said.into()), "*** *** *** ***");
+    }
 
     #[test]
     fn an_error_contains_no_secrets_and_no_control_characters() {

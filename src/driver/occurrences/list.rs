@@ -13,8 +13,10 @@ use chrono_flow_engine::api::{EngineError, KeyFilter, OccurrenceCursor, Occurren
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::Sought;
 use chrono_flow_ledger::Ledger;
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::occurrences::history::{Family, needs_parts};
 use chrono_flow_model::rights::grant::covers;
+use chrono_flow_model::runs::size;
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, TimerName, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, Scan};
 
@@ -95,6 +97,7 @@ impl Reader<'_> {
         let spare = if source.filter.states.is_empty() { limit / 8 } else { 0 };
         let mut rows = (limit + spare).max(READ_RUNS_MIN);
         let mut rows_read = 0;
+        let mut bytes = 0;
         let next = 'page: loop {
             let (families, end) = self.read(query, &source, top, rows).await?;
             for (run, family) in families {
@@ -104,14 +107,15 @@ impl Reader<'_> {
                     let is_coming = occurrence.due_at > now && !occurrence.is_manual && !occurrence.result.has_run();
                     if is_coming || !self.matches(query, &occurrence) {
                         continue;
-                    } else if occurrences.len() >= limit {
+                    } else if occurrences.len() >= limit || bytes >= PAGE_BYTES_MAX {
                         break 'page Some(OccurrenceCursor { run: if shown == 0 { above(run) } else { run }, shown: shown as u32 });
                     }
+                    bytes += size::of_occurrence(&occurrence);
                     occurrences.extend(self.without_repaired(occurrence, root).await?.filter(|it| Some(it.due_at) >= query.since));
                 }
             }
             rows_read += rows;
-            if end.is_none() || rows_read >= PAGE_RUNS_MAX || occurrences.len() >= limit {
+            if end.is_none() || rows_read >= PAGE_RUNS_MAX || occurrences.len() >= limit || bytes >= PAGE_BYTES_MAX {
                 break end.map(|run| OccurrenceCursor { run, shown: 0 });
             }
             top = end;

@@ -81,7 +81,7 @@ async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
         let change = || keys.change(&opened, &recorded::settings(&ledger), (number, ledger.applied()), origin, Uuid::new_v4());
         (is_writer.then(change).flatten(), opened)
     };
-    let (change, opened) = if is_small { plan() } else { inner.in_turn(inner.reads.searches(), plan).await };
+    let (change, opened) = if is_small { plan() } else { inner.in_turn(&inner.reads.searches(), plan).await };
     inner.volatile.database.set_settings(SettingsSeen {
         is_blank: rows == 0 && stored.mark.is_none(),
         left_out: recorded::listed(&opened.left_out),

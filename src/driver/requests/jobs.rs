@@ -88,7 +88,7 @@ impl JobsApi for EngineHandle {
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
         }
         let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
-        self.inner.for_reader(self.inner.reads.searches(), move || search::jobs(&ledger, &filter, after, limit_rows)).await
+        self.inner.for_reader(&self.inner.reads.searches(), move || search::jobs(&ledger, &filter, after, limit_rows)).await
     }
 
     async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {

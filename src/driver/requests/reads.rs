@@ -33,12 +33,12 @@ impl EngineState {
         if ledger.unrecorded_len() + ledger.open_runs_len() as u64 <= FEW {
             return look(&ledger);
         }
-        self.in_turn(self.reads.searches(), move || look(&ledger)).await
+        self.in_turn(&self.reads.searches(), move || look(&ledger)).await
     }
 
     /// Reads the whole ledger on a separate thread, one read at a time.
     pub async fn look_aside<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        self.in_turn(self.reads.searches(), move || look(&ledger)).await
+        self.in_turn(&self.reads.searches(), move || look(&ledger)).await
     }
 
     /// Like `in_turn`, for work that fills no cache. It ends when its reader leaves.

@@ -11,8 +11,11 @@ use chrono_flow_model::{FolderInfo, JobSpec, WorkerId, WorkerInfo};
 
 /// A warning names this many workers.
 pub const NAMED_MAX: usize = 5;
+/// The candidates for a mistyped name: on each side of it in a folder, and in all folders.
+const NEIGHBOURS_MAX: usize = 32;
+const SUGGESTED_MAX: usize = 128;
 
-/// If a job surely finds no secret with this name: the paths of the stored ones that it would find.
+/// If a job surely finds no secret with this name: the paths of some stored ones that it would find.
 pub fn instead_of(inner: &EngineState, job: &JobSpec, name: &str) -> Option<Vec<String>> {
     let ledger = inner.shared.current();
     let paths = Vec::from_iter(places(&job.name, name));
@@ -25,8 +28,18 @@ pub fn instead_of(inner: &EngineState, job: &JobSpec, name: &str) -> Option<Vec<
     if workers.is_empty() || !workers.iter().all(WorkerInfo::is_connected) {
         return None;
     }
-    let is_found = |path: &&str| split(path).0.is_empty() || lies_in(&job.name, split(path).0);
-    Some(ledger.settings_of(SECRET.name).map(|(path, _)| path).filter(is_found).map(str::to_owned).collect())
+    Some(paths.iter().flat_map(|path| neighbours(&ledger, path)).take(SUGGESTED_MAX).map(str::to_owned).collect())
+}
+
+/// The secrets of the same folder that are next to a path in the alphabet. A typo seldom moves a name far, and a batch can ask for
+/// thousands of names, so this does not visit all secrets.
+fn neighbours<'a>(ledger: &'a Ledger, path: &str) -> Vec<&'a str> {
+    let folder = split(path).0;
+    let place: (Box<str>, Box<str>) = (SECRET.name.into(), path.into());
+    let before = ledger.all_settings().range(..place.clone()).rev().take(NEIGHBOURS_MAX);
+    let after = ledger.all_settings().range(place..).take(NEIGHBOURS_MAX);
+    let near = before.chain(after).filter(|((kind, path), _)| **kind == *SECRET.name && split(path).0 == folder);
+    near.map(|((_, path), _)| &**path).collect()
 }
 
 /// The workers on which the folder of a secret shares a user with another top folder. The selectors of jobs don't count, because their

@@ -1,4 +1,5 @@
 //! Gives targets their stored secrets. That of an owner gets only those of its folder, and never a file of the controller.
+//! That of an admin names a whole path, so it can use a secret that no job gets.
 
 use crate::notify::{Delivered, Letter, Progress, Setback};
 use crate::state::shared::EngineState;

@@ -50,7 +50,10 @@ impl Rules {
         let spec = |job: JobId| edited(job).cloned().or_else(|| Some(ledger.job(job)?.spec));
         let steps = match edit {
             _ if !is_flow => Vec::new(),
-            Some((step, spec)) => ledger.later_steps_with(job, step, &parents_in(ledger, spec)),
+            Some((step, spec)) => {
+                let was_enabled = ledger.packed_job(step).is_some_and(|old| old.head().is_enabled);
+                ledger.later_steps_with(job, step, &parents_after_edit(ledger, step, was_enabled, spec))
+            }
             None => ledger.later_steps(job),
         };
         let later = Vec::from_iter(steps.into_iter().filter(has_parameters).filter_map(spec));
@@ -59,11 +62,7 @@ impl Rules {
 
     /// Checks values by the rules of their parameters.
     pub fn checker(&self) -> impl Fn(&Values) -> Result<(), Box<FlowError>> {
-        // Neither a request nor a command that fails writes values.
-        let brings_nothing = |edge: &Edge| {
-            let first = self.first.as_ref().filter(|first| edge.job == first.name && !edge.on.stage().is_final());
-            first.is_some_and(|first| first.http.is_some() || edge.on == On::Failure)
-        };
+        let brings_nothing = |edge: &Edge| self.first.as_ref().is_some_and(|first| brings_nothing(first, edge));
         let has_all = |step: &JobSpec| step.is_enabled && step.after.iter().all(brings_nothing);
         let first = self.first.as_ref().map(|first| first.declared().checker(true));
         let later = Vec::from_iter(self.later.iter().map(|step| (&step.name, step.declared().checker(has_all(step)))));
@@ -90,6 +89,19 @@ impl Rules {
 /// The jobs that `after` names.
 pub fn parents_in(ledger: &Ledger, spec: &JobSpec) -> Vec<JobId> {
     spec.after.iter().filter_map(|edge| Some(ledger.job_named(&edge.job)?.head().id)).collect()
+}
+
+/// The parents that an edit gives to a job. One that pauses or resumes it does not bind a deleted link to the new job of that name, and
+/// needs no right on that job. So nothing of that job may show in its answer.
+pub fn parents_after_edit(ledger: &Ledger, job: JobId, was_enabled: bool, spec: &JobSpec) -> Vec<JobId> {
+    let unbound = if was_enabled == spec.is_enabled { Vec::new() } else { ledger.deleted_links(job) };
+    let is_unbound = |parent: &JobId| ledger.packed_job(*parent).is_some_and(|it| unbound.iter().any(|name| name == it.head().name));
+    parents_in(ledger, spec).into_iter().filter(|parent| !is_unbound(parent)).collect()
+}
+
+/// Whether an edge comes from this job, and gets no values from it. Neither a request nor a command that fails writes values.
+pub fn brings_nothing(first: &JobSpec, edge: &Edge) -> bool {
+    edge.job == first.name && !edge.on.stage().is_final() && (first.http.is_some() || edge.on == On::Failure)
 }
 
 fn error(refusal: &Refusal, whose: &str) -> FlowError {

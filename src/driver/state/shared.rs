@@ -20,6 +20,7 @@ use chrono_flow_ledger::Reply;
 use chrono_flow_model::ClusterId;
 use chrono_flow_model::level::level_max;
 use chrono_flow_platform::os::clock::Clock;
+use chrono_flow_platform::os::team_threads;
 use chrono_flow_platform::os::threads::is_for_requests;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::HistoryWriter;
@@ -93,7 +94,8 @@ pub struct EngineState {
 
 /// The limits and the caches of expensive reads.
 pub struct Reads {
-    /// Each allows one search of the whole ledger at a time. The tasks of the engine never wait for requests.
+    /// Each allows one search of the whole ledger at a time. The tasks of the engine never wait for requests, and each
+    /// team has a turn of its own.
     searches_of_requests: Arc<Semaphore>,
     searches_of_engine: Arc<Semaphore>,
     /// Allows one plan at a time. A plan can take seconds, so searches don't wait for it.
@@ -107,8 +109,9 @@ pub struct Reads {
 }
 
 impl Reads {
-    pub fn searches(&self) -> &Arc<Semaphore> {
-        if is_for_requests() { &self.searches_of_requests } else { &self.searches_of_engine }
+    pub fn searches(&self) -> Arc<Semaphore> {
+        let shared = if is_for_requests() { &self.searches_of_requests } else { &self.searches_of_engine };
+        team_threads::turn_for_searches().unwrap_or_else(|| shared.clone())
     }
 }
 

@@ -73,6 +73,25 @@ impl FlowError {
         FlowError { jobs, ..self }
     }
 
+    /// The parameter whose value is wrong or missing, if the error is about one.
+    #[doc(hidden)]
+    pub fn parameter(&self) -> Option<&str> {
+        self.field.as_deref()?.strip_prefix("parameters.")
+    }
+
+    /// The error about a parameter, for somebody who may not see the job that declares it. `is_of_step`: that is a later step.
+    #[doc(hidden)]
+    pub fn without_rule(self, is_of_step: bool) -> FlowError {
+        let who = if is_of_step { "a later step" } else { "the job" };
+        match self.parameter() {
+            None => self,
+            Some(_) if self.code == "missing_field" => {
+                FlowError { cause: format!("{who} needs a parameter that has no value"), field: Some("parameters".into()), ..self }
+            }
+            Some(name) => FlowError { cause: format!("{who} refuses the value of the parameter `{name}`"), ..self },
+        }
+    }
+
     #[doc(hidden)]
     pub fn no_flow() -> FlowError {
         FlowError::new(

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 
 use chrono_flow_api::views::runs::FailedFlows;
-use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, UnixMs, Values};
+use chrono_flow_model::{Flow, Job, JobFlow, JobId, JobSpec, Lock, LockInfo, RunId, UnixMs, Values, Warning};
 
-use super::error::EngineError;
+use super::error::{EngineError, FlowError};
 use super::requester::Requester;
 use super::runs::Triggered;
 
@@ -41,6 +41,19 @@ pub trait FlowsApi: Send + Sync + 'static {
     fn related(&self, _relation: Relation<'_>) -> Vec<String> {
         Vec::new()
     }
+
+    /// For the editor of a step: its new rules can refuse the values of another folder. The ledger may have either version.
+    fn warning_of_rules(&self, _old: Option<&Job>, _new: &JobSpec) -> Option<Warning> {
+        None
+    }
+    /// For the readers of a job: a step in another folder has refused its values.
+    fn warning_of_refusals(&self, _job: JobId) -> Option<Warning> {
+        None
+    }
+    /// Tells the readers of a job, if a step in another folder is the cause of this error of its timer.
+    async fn note_refused_timer(&self, _job: JobId, _error: &FlowError) {}
+    /// The same for the waiting timers of earlier steps, after a forced change of this one.
+    async fn note_forced_rules(&self, _step: JobId) {}
 
     /// All locks, by name.
     fn locks(&self) -> Vec<LockInfo> {

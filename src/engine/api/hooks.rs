@@ -1,6 +1,6 @@
 //! Hooks, and the calls to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 
@@ -18,9 +18,21 @@ pub trait HooksApi: Send + Sync + 'static {
     fn hook_names(&self, _job: Option<JobId>) -> Vec<String> {
         Vec::new()
     }
-    /// Without `url` and `calls`.
-    fn hook(&self, _name: &str) -> Option<HookInfo> {
+    /// The hooks that start a job with one of these names, or would if they lost their own job.
+    fn hooks_reaching(&self, _jobs: &[String]) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+    /// The job that a hook starts now.
+    fn job_of_hook(&self, _name: &str) -> Option<JobId> {
         None
+    }
+    /// Without `url` and `calls`. It tells nothing new of a job whose name the reader does not `see`.
+    fn hook(&self, _name: &str, _sees: &dyn Fn(&str) -> bool) -> Option<HookInfo> {
+        None
+    }
+    /// Ends the `problem` that a step has refused a call. Returns whether the hook had it.
+    async fn dismiss_step_refusal(&self, _name: &str) -> Result<bool, EngineError> {
+        Ok(false)
     }
     /// The calls that all reachable controllers have counted, by hook.
     async fn hook_calls(&self, _names: &[String]) -> BTreeMap<String, Vec<CallCount>> {

@@ -4,18 +4,17 @@ use std::slice;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{HOST, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::context::Context;
 use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
-use crate::message::request::{Request, too_large};
+use crate::message::request::Request;
 use chrono_flow_api::documents::settings::check_hook_name;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_model::hooks::{Call, CallResult, HookInfo, HookKey, NewHook, Refused, new_key};
-use chrono_flow_model::limits::BODY_BYTES_MAX;
 
 /// After this time, the slowest rate has room again.
 const RETRY_LIMITED_S: u32 = 60;
@@ -64,9 +63,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
 
 /// `POST /hooks/{name}`
 pub async fn call(context: Arc<Context>, mut request: Request) -> Answer {
-    let declared = request.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-    let body = if declared > Some(BODY_BYTES_MAX as u64) { Err(too_large()) } else { request.read_body().await };
-    let body = body.inspect_err(|problem| {
+    let body = request.read_body().await.inspect_err(|problem| {
         let result = match problem.status {
             StatusCode::PAYLOAD_TOO_LARGE => CallResult::TooLarge,
             StatusCode::SERVICE_UNAVAILABLE => CallResult::Unavailable,
@@ -116,7 +113,7 @@ pub async fn save_key(context: &Context, typed: &str, HookKey { key: given }: Ho
 }
 
 pub async fn remove(context: &Context, typed: &str) -> Result<(), Problem> {
-    let hook = find(context, &context.engine.hook_to_change(typed).await?)?;
+    let hook = find(context, &context.engine.hook_to_delete(typed).await?)?;
     Ok(context.engine.delete_hook(&hook.name, context.caller.requester(None)).await?)
 }
 

@@ -62,9 +62,11 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let name = request.path_value().to_owned();
     let target: Target = json::read(request.object().await?, &context.present())?;
-    let warnings = of_target(&target).into_iter().collect();
+    let mut warnings = Vec::from_iter(of_target(&target));
     let (is_new, signing_key) = set(&context, &name, target).await?;
     let view = TargetView { signing_key, ..find(&context, &name)? };
+    warnings.extend(context.engine.open_secrets_of(&view.target).await);
+    let warnings = warnings.into_iter().collect();
     reply::json(if is_new { StatusCode::CREATED } else { StatusCode::OK }, &Warned { changed: view, warnings })
 }
 

@@ -11,6 +11,7 @@ use crate::message::buffered::Buffered;
 use crate::message::form::Form;
 use crate::message::problem::Problem;
 use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_platform::os::team_threads;
 
 /// If a browser sends the same form again within this time after the response, that is the second half of a double click.
 const REPEATED_MS_MAX: u64 = 1_000;
@@ -35,7 +36,8 @@ impl RecentForms {
         if let Some(entry) = entries.iter().find(|entry| entry.caller == *caller && entry.form.repeats(&form)) {
             return entry.response.clone();
         }
-        let response = tokio::spawn(answering).map(|ended| ended.unwrap_or_else(|panic| Err(Problem::internal(panic)))).boxed().shared();
+        let response =
+            team_threads::spawn(answering).map(|ended| ended.unwrap_or_else(|panic| Err(Problem::internal(panic)))).boxed().shared();
         entries.retain(|entry| entry.caller != *caller);
         entries.push(Entry { caller: caller.clone(), form, response: response.clone() });
         let (recent, own) = (self.clone(), response.clone());

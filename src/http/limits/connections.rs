@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use chrono_flow_platform::os::lock::Locked;
 
 use super::activity::Activity;
+use super::teams::TeamName;
 
 /// The origin of a connection: an IPv4 address, or an IPv6 network of 64 bits, because one machine can have all addresses in it.
 type Origin = u128;
@@ -21,6 +22,12 @@ fn origin(address: IpAddr) -> Origin {
         IpAddr::V4(address) => address.to_bits().into(),
         IpAddr::V6(address) => address.to_bits() >> 64 << 64,
     }
+}
+
+/// Marks a request whose connection is above the limit, because one team has most of the others. Only other teams may use it.
+#[derive(Clone)]
+pub struct SpareConnection {
+    pub crowding_team: TeamName,
 }
 
 pub struct Places {

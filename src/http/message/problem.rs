@@ -73,6 +73,10 @@ impl Problem {
         Problem::new(StatusCode::FORBIDDEN, "forbidden", detail)
     }
 
+    pub fn too_many_connections() -> Problem {
+        Problem::crowded("too_many_connections", "too many connections are open")
+    }
+
     pub fn no_such_job() -> Problem {
         Problem::new(StatusCode::NOT_FOUND, "no_such_job", "there is no such job")
     }

@@ -1,4 +1,4 @@
-//! A request, as handlers see it: the values of its path and query, and its body, which is read only when a handler needs it.
+//! A request, as handlers see it: the values of its path and query, and its body.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use hyper::StatusCode;
-use hyper::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
+use hyper::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
@@ -37,11 +37,9 @@ pub struct Request {
     pub query: Query,
     /// The decoded values for the route's `{…}`.
     pub path_values: Vec<String>,
-    pub body: BodyStream,
-    /// The timeout for the body.
-    pub body_ms: u64,
-    /// The memory of the body, until the request is done.
-    pub share: Share,
+    /// The router reads it first, so that no client times out while its handler waits for a thread. An error counts only if the handler
+    /// asks for the body.
+    pub body: Result<Vec<u8>, Problem>,
     /// The router reads the forms of pages before it calls their handlers.
     pub form: Option<Form>,
 }
@@ -157,33 +155,38 @@ impl Request {
 
     /// The body as it was sent.
     pub async fn read_body(&mut self) -> Result<Vec<u8>, Problem> {
-        let declared = self.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-        if declared.is_some_and(|bytes| bytes > limits::BODY_BYTES_MAX as u64) && self.headers.contains_key(EXPECT) {
-            return Err(too_large());
-        }
-        let deadline = Instant::now() + Duration::from_millis(self.body_ms);
-        let mut body = Vec::new();
-        loop {
-            let chunk = match timeout_at(deadline, self.body.next()).await {
-                Err(_) => return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")),
-                Ok(Some(Err(_))) => return Err(Problem::malformed("the connection was lost while reading the body")),
-                Ok(Some(Ok(chunk))) => chunk,
-                Ok(None) => return Ok(body),
-            };
-            let bytes = body.len() + chunk.len();
-            // The rest is read and discarded after the response.
-            if bytes > limits::BODY_BYTES_MAX {
-                return Err(too_large());
-            }
-            if !self.share.grow_to(bytes.saturating_sub(SMALL_BODY_BYTES) as u32) {
-                return Err(Problem::crowded("busy", "the server is reading too many large requests"));
-            }
-            body.extend_from_slice(&chunk);
-        }
+        std::mem::replace(&mut self.body, Ok(Vec::new()))
     }
 }
 
-pub fn too_large() -> Problem {
+/// Reads a body within `body_ms`. `share` grows with it.
+pub async fn receive(headers: &HeaderMap, mut stream: BodyStream, body_ms: u64, share: &mut Share) -> Result<Vec<u8>, Problem> {
+    let declared = headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    if declared.is_some_and(|bytes| bytes > limits::BODY_BYTES_MAX as u64) {
+        return Err(too_large());
+    }
+    let deadline = Instant::now() + Duration::from_millis(body_ms);
+    let mut body = Vec::new();
+    loop {
+        let chunk = match timeout_at(deadline, stream.next()).await {
+            Err(_) => return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")),
+            Ok(Some(Err(_))) => return Err(Problem::malformed("the connection was lost while reading the body")),
+            Ok(Some(Ok(chunk))) => chunk,
+            Ok(None) => return Ok(body),
+        };
+        let bytes = body.len() + chunk.len();
+        // The rest is read and discarded after the response.
+        if bytes > limits::BODY_BYTES_MAX {
+            return Err(too_large());
+        }
+        if !share.grow_to(bytes.saturating_sub(SMALL_BODY_BYTES) as u32) {
+            return Err(Problem::crowded("busy", "the server is reading too many large requests"));
+        }
+        body.extend_from_slice(&chunk);
+    }
+}
+
+fn too_large() -> Problem {
     let detail = format!("the body is too large; allowed: {} bytes", limits::BODY_BYTES_MAX);
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with(|members| members.bytes_max = Some(limits::BODY_BYTES_MAX))
 }
@@ -251,6 +254,8 @@ pub fn check_match(tags: Option<&Tags>, current: Option<Revision>) -> Result<(),
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+
     use super::*;
     use crate::limits::budget::Budget;
 
@@ -259,17 +264,12 @@ mod tests {
         for (name, value) in headers {
             map.append(HeaderName::from_bytes(name.as_bytes()).unwrap(), value.parse().unwrap());
         }
-        let chunks: Vec<Result<Bytes, warp::Error>> = body.iter().map(|chunk| Ok(Bytes::copy_from_slice(chunk.as_bytes()))).collect();
-        Request {
-            name: "PUT /".into(),
-            headers: map,
-            query: Query::default(),
-            path_values: Vec::new(),
-            body: futures::stream::iter(chunks).boxed(),
-            body_ms: 10_000,
-            share: Budget::new(2 * limits::BODY_BYTES_MAX).share(),
-            form: None,
-        }
+        let body = receive(&map, stream(body), 10_000, &mut Budget::new(2 * limits::BODY_BYTES_MAX).share()).now_or_never().unwrap();
+        Request { name: "PUT /".into(), headers: map, query: Query::default(), path_values: Vec::new(), body, form: None }
+    }
+
+    fn stream(chunks: &[&str]) -> BodyStream {
+        futures::stream::iter(Vec::from_iter(chunks.iter().map(|chunk| Ok(Bytes::copy_from_slice(chunk.as_bytes()))))).boxed()
     }
 
     #[tokio::test]
@@ -300,23 +300,22 @@ mod tests {
 
     #[tokio::test]
     async fn large_bodies_share_a_budget_and_small_ones_need_none() {
-        let json = [("content-type", "application/json")];
-        let (small, large) = ("{}".to_owned(), format!("{{}}{}", " ".repeat(SMALL_BODY_BYTES)));
+        let large = " ".repeat(SMALL_BODY_BYTES + 2);
         let budget = Budget::new(2);
-        let of_budget = |body: &str| Request { share: budget.share(), ..request(&json, &[body]) };
-        let mut first = of_budget(&large);
-        assert!(first.object().await.is_ok());
-        let refused = of_budget(&large).object().await.unwrap_err();
+        let read = async |body: &str, share: &mut Share| receive(&HeaderMap::new(), stream(&[body]), 10_000, share).await;
+        let mut first = budget.share();
+        assert!(read(&large, &mut first).await.is_ok());
+        let refused = read(&large, &mut budget.share()).await.unwrap_err();
         assert_eq!((refused.status.as_u16(), refused.code), (503, "busy"));
-        assert!(of_budget(&small).object().await.is_ok());
+        assert!(read("{}", &mut budget.share()).await.is_ok());
         drop(first);
-        assert!(of_budget(&large).object().await.is_ok(), "the first one is done with");
+        assert!(read(&large, &mut budget.share()).await.is_ok(), "the first one is done with");
     }
 
     #[tokio::test]
     async fn a_body_that_does_not_arrive_times_out() {
         let mut slow = request(&[("content-type", "application/json")], &[]);
-        (slow.body, slow.body_ms) = (futures::stream::pending().boxed(), 1);
+        slow.body = receive(&slow.headers, futures::stream::pending().boxed(), 1, &mut Budget::new(0).share()).await;
         assert_eq!(slow.object().await.unwrap_err().status.as_u16(), 408);
     }
 

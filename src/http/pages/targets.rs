@@ -16,7 +16,7 @@ use crate::message::request::Request;
 use chrono_flow_api::warnings::settings::{no_topic, of_target};
 use chrono_flow_engine::api::{EngineError, NotificationsChange};
 use chrono_flow_model::input::words;
-use chrono_flow_model::{Announcements, Misfit, Target, TargetKind};
+use chrono_flow_model::{Announcements, Misfit, Target, TargetKind, Warning};
 use chrono_flow_ui::pages::targets::usual_events;
 use chrono_flow_ui::{self as ui, Question, TargetsPage};
 
@@ -31,6 +31,7 @@ struct Shown {
     draft: Target,
     news: Option<(bool, String)>,
     has_key: bool,
+    warnings: Vec<Warning>,
 }
 
 /// `GET /ui/targets`
@@ -42,7 +43,8 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let shown = match known {
         Some((name, draft, _)) => {
             let news = no_topic(&draft).map(|warning| (false, warning.to_string()));
-            Shown { name, draft: draft.without_secrets(), news, has_key: false }
+            let warnings = context.engine.open_secrets_of(&draft).await;
+            Shown { name, draft: draft.without_secrets(), news, has_key: false, warnings }
         }
         None => Shown { news: (!wanted.is_empty()).then(|| (false, format!("There is no target `{wanted}`."))), ..Shown::default() },
     };
@@ -58,6 +60,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &S
         draft: (&shown.name, &shown.draft),
         news: shown.news.as_ref().map(|(is_good, text)| (*is_good, &**text)),
         has_key: shown.has_key,
+        warnings: &shown.warnings,
         owner: Some(&context.caller.rights).filter(|_| !context.caller.may_do_all()),
     };
     let visit = Visit::of(context, &request.headers);
@@ -87,24 +90,23 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
             return show(&context, &request, StatusCode::OK, &Shown { news: Some(news), ..Shown::default() });
         }
     };
+    let saved = context.engine.notifications().targets.into_iter().find(|(name, ..)| outcome.is_ok() && name == form.text("name"));
+    let warnings = if let Some((_, target, _)) = &saved { context.engine.open_secrets_of(target).await } else { Vec::new() };
+    let has_warning = !warnings.is_empty() || saved.is_some_and(|(_, target, _)| of_target(&target).is_some());
     match outcome {
         // The page of the target has its warning.
-        Ok(None) if has_warning(&context, form.text("name")) => Ok(reply::redirect(&format!("{PAGE}?target={}", form.text("name")))),
+        Ok(None) if has_warning => Ok(reply::redirect(&format!("{PAGE}?target={}", form.text("name")))),
         Ok(None) => Ok(reply::redirect(PAGE)),
         // Shown directly in the response, because the key must not appear in an address or in the history of the browser.
         Ok(Some(key)) => {
             let news = format!("The target `{}` is saved. This key signs its messages, and is shown only once: `{key}`", form.text("name"));
-            show(&context, &request, StatusCode::OK, &Shown { news: Some((true, news)), has_key: true, ..Shown::default() })
+            show(&context, &request, StatusCode::OK, &Shown { news: Some((true, news)), has_key: true, warnings, ..Shown::default() })
         }
         Err(problem) => {
             let shown = Shown { name: form.text("edits").to_owned(), news: Some((false, problem.detail)), ..Shown::default() };
             show(&context, &request, problem.status, &shown)
         }
     }
-}
-
-fn has_warning(context: &Context, name: &str) -> bool {
-    context.engine.notifications().targets.iter().any(|(known, target, _)| known == name && of_target(target).is_some())
 }
 
 /// Whether the form would replace another target than the one that it shows.

@@ -1,16 +1,14 @@
-//! Checks that a caller may use a route, and creates the request for its handler.
+//! Checks that a caller may use a route.
 
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use hyper::header::HeaderMap;
 
 use crate::api::lookup;
 use crate::auth::caller::Caller;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::query::Query;
-use crate::message::request::{BodyStream, Request};
 use crate::routes::route::Route;
 use chrono_flow_model::{JobId, Permit};
 
@@ -53,8 +51,4 @@ fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Resul
         Some(name) => Err(Problem::forbidden(format!("this needs {} on the job `{name}`", needed.in_words()))),
         None => Ok(()),
     }
-}
-
-pub fn request(context: &Context, name: String, headers: HeaderMap, query: Query, path_values: Vec<String>, body: BodyStream) -> Request {
-    Request { name, headers, query, path_values, body, body_ms: context.settings.body_ms, share: context.bodies.share(), form: None }
 }

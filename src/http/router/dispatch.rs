@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use hyper::header::{ALLOW, HOST, HeaderMap, ORIGIN};
 use hyper::{Method, StatusCode};
 use log::{debug, warn};
@@ -16,16 +17,18 @@ use crate::auth::origin::{self, Way};
 use crate::auth::peer::Peer;
 use crate::context::Context;
 use crate::identify;
+use crate::limits::connections::SpareConnection;
+use crate::limits::teams::TeamName;
 use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::reply::{self, Answer};
-use crate::message::request::BodyStream;
+use crate::message::request::{self, BodyStream, Request};
 use crate::pages::visit::Visit;
 use crate::routes::find::{Found, find};
 use crate::routes::route::Route;
 use chrono_flow_platform::telemetry::metrics;
 
-use super::admit::{admit, request};
+use super::admit::admit;
 use super::{forms, memory, prefix, work};
 
 /// How much of a path the log shows.
@@ -39,6 +42,7 @@ pub struct Incoming {
     pub authority: Option<Authority>,
     pub headers: HeaderMap,
     pub peer: Option<Peer>,
+    pub spare: Option<SpareConnection>,
     pub body: BodyStream,
 }
 
@@ -103,10 +107,14 @@ async fn only_hooks(context: Arc<Context>, incoming: Incoming, found: &OnceLock<
     }
 }
 
-async fn call_as_nobody(context: Arc<Context>, route: &Route, path_values: Vec<String>, incoming: Incoming) -> Answer {
+async fn call_as_nobody(context: Arc<Context>, route: &'static Route, path_values: Vec<String>, incoming: Incoming) -> Answer {
     let query = Query::parse(&incoming.query, route.parameters)?;
-    let request = request(&context, format!("{} {}", incoming.method, incoming.path), incoming.headers, query, path_values, incoming.body);
-    (route.handler)(context, request).await
+    let team = match path_values.first() {
+        Some(hook) => TeamName::of_hook(hook),
+        None => TeamName::Anyone,
+    };
+    let admitted = Admitted { context, route, team, query, path_values };
+    serve(admitted, incoming, route.handler).await
 }
 
 async fn call(context: Arc<Context>, mut incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
@@ -143,15 +151,54 @@ async fn call(context: Arc<Context>, mut incoming: Incoming, found: &OnceLock<&'
         Err(problem) if is_form => (context, Query::default(), Some(problem)),
         Err(problem) => return Err(problem),
     };
+    let team = match route.permit {
+        Some(_) if refusal.is_none() => TeamName::of_caller(&context.caller.name, &context.caller.rights),
+        _ => TeamName::Anyone,
+    };
+    let admitted = Admitted { context, route, team, query, path_values };
+    if !is_form {
+        return serve(admitted, incoming, route.handler).await;
+    }
+    let action = if incoming.query.is_empty() { incoming.path.clone() } else { format!("{}?{}", incoming.path, incoming.query) };
+    let handler = |context, request| match refusal {
+        Some(problem) => forms::turn_away(context, request, action, problem).boxed(),
+        None => forms::receive(context, route, request, action).boxed(),
+    };
+    serve(admitted, incoming, handler).await
+}
+
+/// What is known about a request when it may reach its handler.
+struct Admitted {
+    context: Arc<Context>,
+    route: &'static Route,
+    team: TeamName,
+    query: Query,
+    path_values: Vec<String>,
+}
+
+/// Reads the body and calls the handler, with the memory and the threads of the team.
+async fn serve(
+    admitted: Admitted,
+    incoming: Incoming,
+    handler: impl FnOnce(Arc<Context>, Request) -> BoxFuture<'static, Answer>,
+) -> Answer {
+    let Admitted { context, route, team, query, path_values } = admitted;
+    if incoming.spare.is_some_and(|spare| spare.crowding_team == team) {
+        return Err(Problem::too_many_connections());
+    }
+    let team = context.teams.enter(team);
+
+    let mut body_share = team.bodies.share();
+    let body = match route.method {
+        "GET" => Ok(Vec::new()),
+        _ => request::receive(&incoming.headers, incoming.body, context.settings.body_ms, &mut body_share).await,
+    };
     let bytes = memory::bytes_held(route, &query);
     let name = format!("{} {}", incoming.method, incoming.path);
-    let request = request(&context, name, incoming.headers, query, path_values, incoming.body);
-    let action = || if incoming.query.is_empty() { incoming.path.clone() } else { format!("{}?{}", incoming.path, incoming.query) };
-    let answer = match refusal {
-        Some(problem) => forms::turn_away(context.clone(), request, action(), problem).boxed(),
-        None if is_form => forms::receive(context.clone(), route, request, action()).boxed(),
-        None if work::only_reads(route) => work::within_budget((route.handler)(context.clone(), request)).boxed(),
-        None => (route.handler)(context.clone(), request),
-    };
-    memory::answer(context, bytes, answer).await
+    let request = Request { name, headers: incoming.headers, query, path_values, body, form: None };
+
+    let working = work::on_threads(team.threads.clone(), route, handler(context.clone(), request));
+    let mut response = memory::answer(context, team.answers.share(), bytes, working).await?;
+    response.extensions_mut().insert(team);
+    Ok(response)
 }

@@ -29,14 +29,16 @@ pub fn filter(context: Arc<Context>) -> impl Filter<Extract = (impl Reply + use<
         .and(warp::host::optional())
         .and(warp::header::headers_cloned())
         .and(warp::ext::optional())
+        .and(warp::ext::optional())
         .and(warp::body::stream().map(|body| StreamExt::boxed(StreamExt::map(body, whole_chunk))))
-        .map(|method, path: warp::path::FullPath, query, authority, headers, peer, body| Incoming {
+        .map(|method, path: warp::path::FullPath, query, authority, headers, peer, spare, body| Incoming {
             method,
             path: path.as_str().to_owned(),
             query,
             authority,
             headers,
             peer,
+            spare,
             body,
         })
         .then(move |incoming| answer(context.clone(), incoming))

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, REFERER};
 
@@ -22,7 +22,7 @@ use crate::routes::find::{Found, find, is_page};
 use crate::routes::route::Route;
 use chrono_flow_ui::{self as ui, Sent};
 
-use super::admit::{admit, request};
+use super::admit::admit;
 use super::prefix;
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -85,7 +85,7 @@ async fn page(context: &Context, headers: &HeaderMap, address: &str) -> Answer {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let Found::Handler(route, mut path_values) = find("GET", path)? else { return Err(Problem::no_such_path(path)) };
     let (context, query) = admit(context, Caller::clone(&context.caller), route, &mut path_values, query).await?;
-    let request = request(&context, format!("GET {path}"), headers.clone(), query, path_values, futures::stream::empty().boxed());
+    let request = Request { name: format!("GET {path}"), headers: headers.clone(), query, path_values, body: Ok(Vec::new()), form: None };
     (route.handler)(context, request).await
 }
 

@@ -4,7 +4,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use hyper::body::Body;
 use tokio::time::timeout;
 
@@ -28,8 +27,7 @@ const STALL_MS_MAX: u64 = 1_000;
 const FREE_MEMORY_EVERY_MS: u64 = 50;
 
 /// Creates the response when there is enough memory for it.
-pub async fn answer(context: Arc<Context>, bytes: u32, create: BoxFuture<'static, Answer>) -> Answer {
-    let mut share = context.answers.share();
+pub async fn answer(context: Arc<Context>, mut share: Share, bytes: u32, create: impl Future<Output = Answer>) -> Answer {
     if !grow(&context, &mut share, bytes).await {
         return Err(Problem::crowded("busy", "the server is sending too many large responses"));
     }

@@ -2,7 +2,7 @@
 //!
 //! - `filter` takes the request from warp. `dispatch` has its steps. `admit` checks the role of the caller.
 //! - `forms` reads the forms of pages, and shows them again after an error. `prefix` serves everything under a path.
-//! - `memory` limits large responses. `revocation` ends long ones when their token is revoked. `work` limits that of readers.
+//! - `memory` limits large responses. `revocation` ends long ones when their token is revoked. `work` runs the handler.
 
 mod admit;
 mod dispatch;

@@ -184,7 +184,7 @@ pub const ROUTES: &[Route] = &[
         "Lists all versions of a job, newest first, with their authors and changes.",
         by!(revisions::list),
     )
-    .takes(&["limit"])
+    .takes(&["limit", "cursor"])
     .answers(&[(200, Page(named::<RevisionView>))])
     .fails(&[404]),
     route("GET", "/jobs/{id}/explain", ANY_ROLE, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))

@@ -47,7 +47,7 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &[], by!(repair::ask_to_mark)),
     page("GET", "/ui/hooks", VIEWER, &["edit", "new_key", "delete"], by!(hooks::read)),
     page("POST", "/ui/hooks", EDITOR, &[], by!(hooks::change)),
-    page("GET", "/ui/secrets", EDITOR, &["path", "saved", "delete"], by!(secrets::read)),
+    page("GET", "/ui/secrets", EDITOR, &["path", "saved", "short", "delete"], by!(secrets::read)),
     page("POST", "/ui/secrets", EDITOR, &[], by!(secrets::change)),
     page("GET", "/ui/locks", VIEWER, &["lock"], by!(locks::read)),
     page("POST", "/ui/locks", EDITOR, &[], by!(locks::change)),

@@ -29,7 +29,7 @@ use crate::auth::guard::EngineGuard;
 use crate::auth::peer::Peer;
 use crate::context::Context;
 use crate::limits::activity::Activity;
-use crate::limits::connections::{Place, Places};
+use crate::limits::connections::{Place, Places, SpareConnection};
 use crate::message::problem::Problem;
 use crate::message::reply;
 use crate::router::{self, prefix};
@@ -57,7 +57,8 @@ const HTTP2_PING_MS: u64 = 20_000;
 const LINGER_MS: u64 = 1_000;
 /// The pause if the process has no free file descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
-/// How many connections above the limit are accepted briefly. Health checks get their answers, and other clients are told to retry.
+/// How many connections above the limit are accepted briefly. Health checks get their answers, and so do the
+/// other teams if one has most connections. Other clients are told to retry.
 const PROBES_MAX: usize = 64;
 /// How often the log says that there are too many connections.
 const CROWDED_SAID_EVERY: Duration = Duration::from_secs(60);
@@ -205,7 +206,7 @@ async fn rest_after(error: io::Error) {
     }
 }
 
-/// Serves a connection until it closes or must make room for another one. With `is_probe`, only answers health checks.
+/// Serves a connection until it closes or must make room for another one. With `is_probe`, it is above the limit.
 async fn serve<S: Api>(
     (stream, peer): (TcpStream, Option<Peer>),
     tls: Option<TlsAcceptor>,
@@ -222,7 +223,7 @@ async fn serve<S: Api>(
         peer.map(|peer| request.extensions_mut().insert(peer));
         let (activity, busy) = (activity.clone(), activity.begin());
         let until = Instant::now() + Duration::from_millis(settings.body_ms + LINGER_MS);
-        let answer = ask(&api, &context.site, request, &activity, until, is_probe);
+        let answer = ask(&api, &context, request, &activity, until, is_probe);
         async move { answer.await.map(|response| bodies::until_sent(response, activity, busy)) }
     });
     let idle_ms = if is_probe { LINGER_MS.min(settings.idle_ms) } else { settings.idle_ms };
@@ -259,20 +260,24 @@ async fn serve<S: Api>(
 /// Passes a request to the API if there is room. Reads and discards an unread body until this time.
 fn ask<S: Api>(
     api: &S,
-    site: &Site,
-    request: Request<Incoming>,
+    context: &Context,
+    mut request: Request<Incoming>,
     activity: &Arc<Activity>,
     until: Instant,
     is_probe: bool,
 ) -> impl Future<Output = Result<Response, Infallible>> + Send + use<S> {
-    let is_welcome = !is_probe || health::is_probe(prefix::inner(site, request.uri().path()));
+    let mut is_welcome = !is_probe || health::is_probe(prefix::inner(&context.site, request.uri().path()));
+    if !is_welcome && let Some(crowding_team) = context.teams.crowding(context.settings.connections_max) {
+        request.extensions_mut().insert(SpareConnection { crowding_team });
+        is_welcome = true;
+    }
     let is_held_back = request.headers().contains_key(EXPECT);
     let request = request.map(|body| RequestBody::new(body, is_held_back, until, activity));
     let answer = is_welcome.then(|| api.call(request));
     async move {
         let mut response = match answer {
             Some(answer) => answer.await?,
-            None => reply::problem(Problem::crowded("too_many_connections", "too many connections are open")),
+            None => reply::problem(Problem::too_many_connections()),
         };
         if is_probe {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

@@ -14,6 +14,6 @@ pub fn explain_hooks(explanation: &mut Explanation, hooks: &[HookInfo]) {
             let Some(reason) = &calls.last_reason else { continue };
             explanation.evidence.push(format!("At {}, a call to `{name}` was {}: {reason}.", calls.last_at, calls.result));
         }
-        explanation.advice.extend(hook.problem.iter().map(|problem| format!("The hook `{name}` can start nothing now: {problem}.")));
+        explanation.advice.extend(hook.problem.iter().map(|problem| format!("The hook `{name}` refuses calls: {problem}.")));
     }
 }

@@ -1,5 +1,5 @@
-//! The audit in the ledger: one record for each command that changed something at a user's request. The records stay until the database has
-//! them.
+//! The audit in the ledger: one record for each command that changed something at a user's request, and two for the move of a job. The
+//! records stay until the database has them.
 
 use std::sync::Arc;
 
@@ -8,6 +8,8 @@ use crate::command::{Audit, Change, Command, FlowCommand, OccurrenceCommand, Rep
 use crate::maps::SettingKey;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, RequestResult, setting_bytes};
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::level::AUDITED_MOVES;
 use chrono_flow_model::rights::audit;
 use chrono_flow_model::settings::{AUDIT_NEWEST, AUDIT_RECORD, TARGET};
 use chrono_flow_model::{AuditObject, AuditRecord};
@@ -76,7 +78,19 @@ impl Ledger {
             record.revision_before = before.job.as_ref().map(|job| job.head().revision);
             record.revision = Some(written.revision);
             record.changed = audit::changed_fields(before.job.as_ref().map(PackedJob::spec_text), after.map(PackedJob::spec_text));
+
+            // An owner reads the records with a name in its folder. So the new folder needs one of its own.
+            let new_name = after.map_or(name, |job| job.head().name);
+            if split(new_name).0 != split(name).0 && self.level() >= AUDITED_MOVES {
+                let object = AuditObject::Job { job: written.job, name: new_name }.to_string().into();
+                self.append_record(AuditRecord { action: "move_job".into(), object, ..record.clone() });
+            }
         }
+        self.append_record(record);
+        Reply::Done
+    }
+
+    fn append_record(&mut self, mut record: AuditRecord) {
         let (number, hash) = self.audit_newest();
         (record.number, record.previous) = (number + 1, hash.into());
         let text = record.seal();
@@ -85,7 +99,6 @@ impl Ledger {
         if let Some(old) = record.number.checked_sub(WAITING_MAX).filter(|old| self.audit.records.contains_key(old)) {
             self.store_record(old, None);
         }
-        Reply::Done
     }
 
     /// Removes the records up to this one, because the database has them.

@@ -119,13 +119,22 @@ pub struct StoredHook {
 impl StoredHook {
     /// The job that the hook `name` starts now. It reaches no job that its author could not start.
     pub fn job<'a>(&self, name: &str, name_of: impl Fn(JobId) -> Option<&'a str>, id_of: impl Fn(&str) -> Option<JobId>) -> Option<JobId> {
-        let folder = split(name).0;
-        let is_own = |job: &str| folder.is_empty() || lies_in(job, folder);
         match name_of(self.job_id) {
-            Some(now) if is_own(now) || split(now).0 == split(&self.hook.job).0 => Some(self.job_id),
-            _ => id_of(&self.hook.job).filter(|_| is_own(&self.hook.job)),
+            Some(now) if is_in_folder_of(now, name) || split(now).0 == split(&self.hook.job).0 => Some(self.job_id),
+            _ => id_of(self.name_of_substitute(name)?),
         }
     }
+
+    /// If the hook `name` loses its job, it starts the job with this name.
+    pub fn name_of_substitute(&self, name: &str) -> Option<&str> {
+        is_in_folder_of(&self.hook.job, name).then_some(&self.hook.job)
+    }
+}
+
+/// Whether `name` lies in the folder of `other`, or below it. Then every role on that folder counts for it too.
+pub fn is_in_folder_of(name: &str, other: &str) -> bool {
+    let folder = split(other).0;
+    folder.is_empty() || lies_in(name, folder)
 }
 
 /// The path under which the key of a hook is sealed and stored. No secret of a job has such a path.
@@ -151,7 +160,7 @@ pub struct HookInfo {
     /// The key, only in the response to the request that has created it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The reason why the hook can start nothing now.
+    /// The reason why the hook can start nothing now, or why a step in another folder refuses its calls.
     pub problem: Option<String>,
     /// The calls by result, since the controllers started.
     pub calls: Vec<CallCount>,

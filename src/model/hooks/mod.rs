@@ -11,6 +11,6 @@ mod tests;
 mod verify;
 
 pub use call::{Call, CallCount, CallResult, HookAnswer, Refused};
-pub use hook::{Hook, HookInfo, HookKey, NewHook, StoredHook, is_key_path, key_path};
+pub use hook::{Hook, HookInfo, HookKey, NewHook, StoredHook, is_in_folder_of, is_key_path, key_path};
 pub use payload::Selection;
 pub use verify::{Verified, Verify, new_key};

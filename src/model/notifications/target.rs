@@ -50,7 +50,8 @@ pub struct Target {
     /// The kind of the target.
     pub kind: TargetKind,
     /// The URL of the target. It is not shown again. `email`: `smtps://USER:PASSWORD@HOST`, or `smtp://` with STARTTLS.
-    /// `{"secret": "NAME"}` reads a file in the `--secrets-dir` of the controllers, or else a stored secret.
+    /// `{"secret": "NAME"}` reads a file in the `--secrets-dir` of the controllers, or else a stored secret. In an admin's
+    /// target, NAME can be a whole path, such as `ops/slack`.
     #[schemars(schema_with = "secret")]
     pub url: Option<EnvValue>,
     /// `webhook`: the key that signs the messages, `whsec_…`. Without it, the server creates a key, and shows it once. `pagerduty`: the
@@ -99,6 +100,9 @@ pub struct Announcements {
 fn secret(_: &mut SchemaGenerator) -> Schema {
     let mut schema = EnvValue::schema();
     schema.insert("type".into(), json!(["string", "object", "null"]));
+    let path_chars_max = limits::NAME_CHARS_MAX + 1 + limits::SECRET_NAME_CHARS_MAX;
+    let path = json!({"type": "string", "format": "secret-path", "minLength": 1, "maxLength": path_chars_max});
+    schema.insert("properties".into(), json!({"secret": path}));
     schema.insert("x-max-bytes".into(), limits::URL_BYTES_MAX.into());
     schema.insert("x-secret".into(), Value::Bool(true));
     // The client can't compare this field with the stored value.

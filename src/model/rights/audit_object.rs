@@ -81,9 +81,8 @@ impl AuditRecord {
             Some((JobId(job.parse().ok()?), rest))
         };
         match &*self.action {
-            "create_job" | "change_job" | "put_job" | "delete_job" | "repeat_timers" | "dismiss_timers" => {
-                of_job().map(|(job, name)| AuditObject::Job { job, name })
-            }
+            "create_job" | "change_job" | "put_job" | "move_job" | "delete_job" | "repeat_timers" | "dismiss_timers" | "hook_job"
+            | "unhook_job" => of_job().map(|(job, name)| AuditObject::Job { job, name }),
             "run_job" | "repeat_run" | "mark_done" => {
                 let (job, rest) = of_job()?;
                 let (label, run) = rest.rsplit_once(", run ")?;

@@ -2,11 +2,11 @@
 
 use crate::jobs::folder::{common_folder, is_within, lies_in};
 use crate::secrets::places;
-use crate::{Misfit, Target, limits};
+use crate::{EnvValue, Misfit, Target, limits};
 
 #[doc(hidden)]
 impl Target {
-    /// Refuses folders and jobs outside of `owner`.
+    /// Refuses folders and jobs outside of `owner`, and secrets with a path.
     pub fn check_owner(&self) -> Result<(), Misfit> {
         let Some(owner) = &self.owner else { return Ok(()) };
         let allowed = |what: &str| format!("{what} within `{owner}`, because the target belongs to the owners of this folder");
@@ -15,6 +15,13 @@ impl Target {
         }
         if let Some(folder) = self.folders.iter().find(|folder| !is_within(folder, owner)) {
             return Err(Misfit::value("folders", format!("`{folder}`"), allowed("folders")));
+        }
+        for (field, value) in [("url", &self.url), ("key", &self.key)] {
+            if let Some(EnvValue::Secret(path)) = value
+                && path.contains('/')
+            {
+                return Err(Misfit::value(format!("{field}.secret"), format!("`{path}`"), allowed("the bare name of a secret")));
+            }
         }
         match self.job.as_ref().filter(|job| !lies_in(job, owner)) {
             Some(job) => Err(Misfit::value("job", format!("`{job}`"), allowed("a job"))),
@@ -28,7 +35,7 @@ impl Target {
         Target { owner: self.owner.or_else(|| kept?.owner.clone()), ..self }
     }
 
-    /// The paths at which the target looks for a stored secret, the nearest first.
+    /// The paths at which the target looks for a stored secret, the nearest first. That of an admin names the whole path.
     pub fn secret_paths(&self, name: &str) -> Vec<String> {
         let Some(owner) = &self.owner else { return vec![name.to_owned()] };
         let folder = common_folder(&Vec::from_iter(self.folders.iter().map(Box::as_ref))).unwrap_or(owner);

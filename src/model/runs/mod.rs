@@ -4,7 +4,7 @@
 //! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
 //! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
 //! - `secret_sources`, `image_digest`: the secrets and the image that a run has used. `response`: the status that has failed a request.
-//! - `timer`: a later run, or the delivery of a hook.
+//! - `timer`: a later run, or the delivery of a hook. `size`: how much of a page a row takes.
 
 pub mod cause;
 pub mod ending;
@@ -14,6 +14,7 @@ pub mod output;
 pub mod response;
 pub mod run;
 pub mod secret_sources;
+pub mod size;
 pub mod timer;
 pub mod verdict;
 pub mod wait;

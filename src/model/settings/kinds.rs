@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use crate::flows::step_refusal::StepRefusal;
 use crate::hooks::StoredHook;
 use crate::level::{CALENDARS, FLOWS, TEAMS};
 use crate::notifications::health::Health;
@@ -160,6 +161,8 @@ kinds! {
     FINDINGS: Vec<Finding> = "findings of controller", level: 2, backup: Backup::Never, Server {}
     /// By the id of a token that ends soon: when it was last used.
     TOKEN_USED: UnixMs = "token used", level: 2, backup: Backup::Never, Server {}
+    /// By the id of a job, a blank, and the name of its hook. For its timers, the name is empty.
+    STEP_REFUSAL: StepRefusal = "step refusal", level: 2, backup: Backup::Never, Server {}
     /// By controller: its addresses before it was removed. They no longer count in `--cluster`.
     OLD_ADDRESSES: Vec<String> = "old addresses", level: 2, backup: Backup::Never, Server {}
     /// By time zone: the rules by which the leader decides.

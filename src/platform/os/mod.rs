@@ -4,7 +4,8 @@
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
 //! - `files`: reads the files that users name. `movable`: a socket that can change its runtime.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
-//! - `threads`: those for requests. `disk`: the room on a disk. `compat`: the variable for the behaviour of release 2.
+//! - `threads`: those for requests. `team_threads`: the share of one team.
+//! - `disk`: the room on a disk. `compat`: the variable for the behaviour of release 2.
 
 pub mod clock;
 pub mod compat;
@@ -19,4 +20,5 @@ pub mod privacy;
 pub mod readiness;
 pub mod secrets;
 pub mod shutdown;
+pub mod team_threads;
 pub mod threads;

@@ -49,7 +49,7 @@ pub async fn fill_in_with(
     if reads_files { in_time(fill).await } else { fill() }
 }
 
-/// Reads a secret that does not belong to a folder.
+/// Reads the secret at exactly this path. Only admins may choose one with a folder.
 pub async fn read_one(dir: Option<PathBuf>, secret: String) -> Result<String, String> {
     let dir = dir.ok_or_else(|| format!("it needs the secret `{secret}`, but this controller has no --secrets-dir"))?;
     let missing = format!("the secret `{secret}` is missing. Create a file with this name in --secrets-dir of every controller");
@@ -58,7 +58,11 @@ pub async fn read_one(dir: Option<PathBuf>, secret: String) -> Result<String, St
 
 /// Like [`read_one`]. None if there is no such file.
 pub async fn read_file(dir: Option<PathBuf>, secret: String) -> Result<Option<String>, String> {
-    in_time(move || Ok(find(dir.as_deref(), &Handed::default(), "", &secret)?.map(|(text, _)| text))).await
+    let Some(dir) = dir.filter(|_| is_plain(&secret)) else { return Ok(None) };
+    in_time(move || {
+        read(&dir.join(&secret)).map_err(|error| format!("can't read the secret `{secret}`: `{secret}` in --secrets-dir: {error}"))
+    })
+    .await
 }
 
 /// The files that jobs can name. None if they can't be listed, or if there are too many. Blocks.

@@ -6,8 +6,8 @@ use std::io;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Requests may read files and calculate on at most this many further threads.
-const BLOCKING_THREADS_MAX: usize = 16;
+/// The threads of all teams together. A team takes only a few of them (`team_threads`).
+const BLOCKING_THREADS_MAX: usize = 256;
 
 thread_local! {
     /// On a thread for requests: the runtime of the rest of the node.

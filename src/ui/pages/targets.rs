@@ -6,7 +6,7 @@ use crate::time::Clock;
 use crate::widgets::{icon, input, mark, plural, prose, query_value, select, warnings};
 use chrono_flow_api::warnings::settings::of_target;
 use chrono_flow_model::notifications::target::HIDDEN;
-use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Permit, Rights, Target, TargetKind, limits};
+use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Permit, Rights, Target, TargetKind, Warning, limits};
 
 use super::access::{Wording, field_of_kinds, shown_once};
 
@@ -36,6 +36,8 @@ pub struct TargetsPage<'a> {
     pub news: Option<(bool, &'a str)>,
     /// The news has a key that is shown only once. It ends with the key, in backticks.
     pub has_key: bool,
+    /// Those about the saved or edited target that only the server can find.
+    pub warnings: &'a [Warning],
     /// The rights of a reader who is no admin.
     pub owner: Option<&'a Rights>,
 }
@@ -54,6 +56,7 @@ pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
                 header.title { h1 { "Notifications" } }
                 p.lead { "A target gets a message when a job fails, does not run or takes too long, and when it works again. Jobs and folders choose their targets." }
                 (news(page))
+                (warnings(page.warnings))
                 @if page.targets.is_empty() {
                     div.empty { h2 { "There are no notification targets yet" } p { "Create a target below. Then use it for " @if page.owner.is_some() { "your folder." } @else { "all jobs." } } }
                 } @else {
@@ -71,7 +74,7 @@ pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
                 header.title { h1 { "Edit the target " (name) } }
                 p.lead { "Leave " code { (HIDDEN) } " as it is to keep a stored secret." }
                 (news(page))
-                (warnings(of_target(draft).as_slice()))
+                (warnings(&[of_target(draft).as_slice(), page.warnings].concat()))
                 div.halves { (form(name, draft)) }
             }
         }

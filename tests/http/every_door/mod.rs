@@ -2,6 +2,7 @@
 
 mod callers;
 mod objects;
+mod previews;
 mod requests;
 
 use chrono_flow::http::routes;

@@ -31,8 +31,11 @@ pub struct BatchResults {
 /// The warnings about the secrets and containers of several jobs.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct BatchWarnings {
-    /// One result for each job, in the order of the request. An invalid job has no warnings.
+    /// One result for each job, in the order of the request. An invalid or refused job has no warnings.
     pub results: Vec<Warnings>,
+    /// For each job, the error if it is invalid, or if you may not save it. null: it was checked.
+    #[serde(default)]
+    pub errors: Vec<Option<ProblemView>>,
 }
 
 /// The result for one job.
@@ -42,7 +45,7 @@ pub struct BatchResult {
     pub id: Option<JobId>,
     /// The error, as in the body of an error response. null: the job is created.
     pub error: Option<ProblemView>,
-    /// Only those about unknown secrets.
+    /// Only those about unknown secrets, containers, and the rules of a step.
     #[serde(flatten)]
     pub warnings: Warnings,
 }

@@ -1,6 +1,5 @@
 //! Sends traces to the collector, and retries as the section "OTLP/HTTP" of the protocol's specification says.
 
-use std::cmp::Reverse;
 use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use chrono_flow_model::Run;
+use chrono_flow_model::secrets::escapes;
 use chrono_flow_model::text::visible;
 use chrono_flow_platform::net::{Address, Allowed, Cause, Client, Dialer, Failure, Proxies, Request, retry_after, within};
 use chrono_flow_platform::os::clock::wall_now;
@@ -120,12 +120,8 @@ impl Collector<'_> {
         let query = url.query().unwrap_or_default().split(['&', '=']);
         let of_url = [url.username(), url.password().unwrap_or_default()].into_iter().chain(query);
         let secrets: Vec<_> = values.chain(of_url.flat_map(|part| [part.into(), percent_decode_str(part).decode_utf8_lossy()])).collect();
-        let mut words: Vec<&str> =
-            secrets.iter().flat_map(|secret| secret.split(' ')).filter(|word| word.len() >= SECRET_CHARS_MIN).collect();
-        // One secret can be a part of another.
-        words.sort_by_key(|word| Reverse(word.len()));
-        let said = words.iter().fold(said.to_owned(), |said, word| said.replace(word, "***"));
-        visible(&said).chars().take(SAID_CHARS_MAX).collect()
+        let words: Vec<&str> = secrets.iter().flat_map(|secret| secret.split(' ')).filter(|word| word.len() >= SECRET_CHARS_MIN).collect();
+        visible(&escapes::hide(said, &words)).chars().take(SAID_CHARS_MAX).collect()
     }
 }
 

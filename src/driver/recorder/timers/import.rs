@@ -43,7 +43,7 @@ pub async fn read(inner: &EngineState) -> anyhow::Result<()> {
 }
 
 fn jobs_of_hooks(ledger: &Ledger) -> BTreeSet<JobId> {
-    binding::names(ledger).filter_map(|name| binding::info(ledger, name)?.job_id).collect()
+    binding::names(ledger).filter_map(|name| binding::info(ledger, name, &|_| true)?.job_id).collect()
 }
 
 /// A sender may still repeat its request for a timer or a delivery that has run (PROTOCOL M3).

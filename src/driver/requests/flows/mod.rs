@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::state::shared::{EngineHandle, EngineState};
+use crate::step_rules::{self, refusals::Source};
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::flow;
@@ -15,7 +16,9 @@ use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
-use chrono_flow_model::{AuditObject, Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values};
+use chrono_flow_model::{
+    AuditObject, Flow, Job, JobFlow, JobId, JobSpec, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values, Warning,
+};
 
 use super::old_defaults;
 use refusals::{Subject, names, refusal};
@@ -100,6 +103,22 @@ impl FlowsApi for EngineHandle {
             Relation::UpTo(jobs) => names(&ledger, flow::up_to(&ledger, jobs)),
             Relation::EarlierInKnownFlows(job) => flow::earlier_in_known_flows(&ledger, job),
         }
+    }
+
+    fn warning_of_rules(&self, old: Option<&Job>, new: &JobSpec) -> Option<Warning> {
+        step_rules::warning::of_edit(&self.inner.shared.ledger(), old, new)
+    }
+
+    fn warning_of_refusals(&self, job: JobId) -> Option<Warning> {
+        step_rules::refusals::warning(&self.inner.shared.current(), job)
+    }
+
+    async fn note_refused_timer(&self, job: JobId, error: &FlowError) {
+        self.inner.note_step_refusal(job, Source::Timers, error).await;
+    }
+
+    async fn note_forced_rules(&self, step: JobId) {
+        self.inner.note_timers_refused_by(step).await;
     }
 
     fn locks(&self) -> Vec<LockInfo> {

@@ -202,13 +202,14 @@ async fn plan(
     // Each repair is a request of its own.
     let key = requester.key.as_ref().map(|key| format!("{key} {}", root.run_id));
     let plan = plan_rest(&Planner { ledger, family, root, now }, reader.inner.request(&Requester { key, ..Requester::default() }));
-    let plan = plan.map_err(|objection| in_words(reader, objection, "from"))?;
 
-    // The rights of the caller were checked for today's flow.
+    // The rights of the caller were checked for today's flow. An objection about another step could show its rule.
     let today = names(ledger, ledger.later_steps(root.job_id).into_iter().chain([root.job_id]));
-    let repair = plan.command.filter(|_| plan.selected.iter().all(|step| today.contains(step)));
-    let mut repair =
-        repair.ok_or_else(|| FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", ""))?;
+    let are_of_today = |steps: &[String]| steps.iter().all(|step| today.contains(step));
+    let step_left = || FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", "");
+    let plan = plan.map_err(|objection| in_words(reader, objection, "from"));
+    let plan = plan.map_err(|error| if are_of_today(&error.jobs) { error } else { step_left() })?;
+    let mut repair = plan.command.filter(|_| are_of_today(&plan.selected)).ok_or_else(step_left)?;
     given_values::check(reader.inner, ledger, &repair, &family.runs).await?;
     old_defaults.extend(old_defaults::keep(reader.inner, ledger, &mut repair, family).await?.old_defaults);
     ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))

@@ -72,7 +72,8 @@ impl EngineState {
         if jobs.is_empty() {
             return Ok(());
         }
-        self.look_aside(ledger, move |ledger| jobs.into_iter().try_for_each(|job| edit.check(ledger, job, number))).await
+        let check = move || jobs.into_iter().try_for_each(|job| edit.check(&ledger, job, number));
+        self.for_reader(&self.reads.searches(), check).await?
     }
 
     /// Proposes the commands for this edit, and returns the reply to the first.

@@ -7,22 +7,23 @@ use serde_json::{Map, Value};
 
 use crate::api::jobs::pauses;
 use crate::api::lookup;
+use crate::auth::guard::AllowedChange;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::{job_json, json};
 use chrono_flow_api::views::jobs::batch::{BatchResult, BatchResults, BatchWarnings, NewJobs};
-use chrono_flow_engine::api::EngineError;
-use chrono_flow_model::JobId;
+use chrono_flow_engine::api::{EngineError, JobChange};
+use chrono_flow_model::{JobId, Warning};
 
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
-    let may_warn = jobs.iter().any(|job| ["env", "http", "container"].iter().any(|field| job.contains_key(*field)))
+    let may_warn = jobs.iter().any(|job| ["env", "http", "container", "parameters"].iter().any(|field| job.contains_key(*field)))
         || context.engine.workers().iter().any(|worker| worker.only_containers);
     let warnings = |id| {
         let job = may_warn.then(|| context.engine.job(id)).into_iter().flatten();
-        job.flat_map(|job| lookup::warnings::of_workers(&context, &job.spec))
+        job.flat_map(|job| [lookup::warnings::of_workers(&context, &job.spec), context.engine.warnings_after(None, job.id)].concat())
     };
     let result = |created: Result<JobId, Problem>| match created {
         Ok(id) => BatchResult { id: Some(id), error: None, warnings: warnings(id).collect() },
@@ -35,21 +36,32 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
 pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
     context.engine.catch_up().await;
-    let own = context.clone();
-    let check = move |job: &Map<String, Value>| {
-        let Ok(spec) = job_json::parse(job, None, own.reading()) else { return (Vec::new(), None) };
-        let warnings = [lookup::warnings::of_workers(&own, &spec), lookup::warnings::of_replacing(&own, &spec)].concat();
-        (warnings, Some(spec).filter(|spec| !spec.is_enabled))
-    };
-    let checked = tokio::task::spawn_blocking(move || Vec::from_iter(jobs.iter().map(check))).await.map_err(Problem::internal)?;
-    let mut results = Vec::new();
-    for (mut warnings, paused) in checked {
-        if let Some(spec) = paused {
-            warnings.extend(pauses::of_replacing(&context, &spec).await);
-        }
-        results.push(warnings.into_iter().collect());
+    let mut changes = Vec::new();
+    let mut parsed = Vec::new();
+    for job in jobs {
+        let spec = job_json::parse(&job, None, context.reading());
+        parsed.push(spec.map(|spec| changes.push(JobChange::PutByName { expected: None, spec })));
     }
-    reply::json(StatusCode::OK, &BatchWarnings { results })
+    let mut allowed = context.engine.allow_all(changes).await.into_iter();
+    let mut answer = BatchWarnings { results: Vec::new(), errors: Vec::new() };
+    for parsed in parsed {
+        let job = parsed.and_then(|()| Ok(allowed.next().unwrap_or(Err(EngineError::NoSuchJob))?));
+        answer.errors.push(job.as_ref().err().map(Problem::view));
+        answer.results.push(match job {
+            Ok(allowed) => foreseen_warnings(&context, &allowed).await.into_iter().collect(),
+            Err(_) => Default::default(),
+        });
+    }
+    reply::json(StatusCode::OK, &answer)
+}
+
+async fn foreseen_warnings(context: &Context, allowed: &AllowedChange) -> Vec<Warning> {
+    let mut warnings = allowed.spec().map_or(Vec::new(), |spec| lookup::warnings::of_workers(context, spec));
+    warnings.extend(lookup::warnings::of_replacing(context, allowed));
+    if allowed.spec().is_some_and(|spec| !spec.is_enabled) {
+        warnings.extend(pauses::of_replacing(context, allowed).await);
+    }
+    warnings
 }
 
 async fn read_jobs(context: &Context, request: &mut Request) -> Result<Vec<Map<String, Value>>, Problem> {
@@ -67,11 +79,10 @@ pub async fn create_all(
     jobs: Vec<Map<String, Value>>,
     key: Option<String>,
 ) -> Result<Vec<Result<JobId, Problem>>, Problem> {
-    let own = context.clone();
-    let parse = move || jobs.iter().map(|job| job_json::parse(job, None, own.reading())).collect::<Vec<_>>();
     let mut valid = Vec::new();
     let mut parsed = Vec::new();
-    for (place, spec) in tokio::task::spawn_blocking(parse).await.map_err(Problem::internal)?.into_iter().enumerate() {
+    for (place, job) in jobs.into_iter().enumerate() {
+        let spec = job_json::parse(&job, None, context.reading());
         let requester = context.caller.requester(key.as_ref().map(|key| format!("{key} {place}")));
         parsed.push(spec.map(|spec| valid.push((spec, requester))));
     }

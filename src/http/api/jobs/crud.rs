@@ -262,7 +262,7 @@ async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>, 
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
-    warnings.extend(lookup::warnings::of_job(context, &job, old).into_iter().chain(dropped));
+    warnings.extend(lookup::warnings::of_changed(context, &job, old).into_iter().chain(dropped));
     warnings.extend(context.engine.hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::auth::guard::AllowedChange;
 use crate::context::Context;
 use chrono_flow_model::{Code, Job, JobId, JobSpec, Run, RunState, Trigger, Warning, limits};
 use chrono_flow_store::{RunFilter, RunSelection};
@@ -41,7 +42,8 @@ pub async fn of_edit(context: &Context, old: Option<&Job>, new: &JobSpec) -> Opt
 }
 
 /// The same for a preview, which finds the job by its name.
-pub async fn of_replacing(context: &Context, new: &JobSpec) -> Option<Warning> {
+pub async fn of_replacing(context: &Context, allowed: &AllowedChange) -> Option<Warning> {
+    let new = allowed.spec()?;
     of_edit(context, context.engine.job_named(&new.name).as_ref(), new).await
 }
 

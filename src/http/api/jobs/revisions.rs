@@ -3,15 +3,21 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use hyper::header::LINK;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::api::lookup;
 use crate::context::Context;
+use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_model::{JobRecord, JobSpec, Revision, UnixMs};
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::{JobId, JobRecord, JobSpec, Revision, UnixMs};
+
+/// A page is read in pieces of this many revisions, because each may have 1 MiB.
+const REVISIONS_AT_ONCE: u32 = 16;
 
 /// A version of a job.
 #[derive(Serialize, JsonSchema)]
@@ -32,16 +38,50 @@ pub struct RevisionView {
 
 /// `GET /jobs/{id}/revisions`: also works for deleted jobs.
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    let (id, limit) = (request.job_id()?, request.query.limit()?);
+    let (id, query) = (request.job_id()?, &request.query);
+    let before = query.value("cursor", "a cursor from the `Link` header of this list")?;
     let is_current = context.engine.catch_up().await;
-    // Reads one more than requested. The oldest one on the page is compared with it.
-    let records = lookup::revisions(&context, id, limit + 1).await?;
+    let (records, older) = page(&context, id, before, query.limit()? as usize).await?;
     if records.is_empty() && !context.engine.job_existed(id) {
         return Err(lookup::absent(is_current));
     }
-    let mut response = reply::json(StatusCode::OK, &views(&records, limit as usize))?;
+    let next = older.as_ref().and(records.last()).map(|last| last.revision);
+    // The oldest one on the page is compared with the one before it.
+    let shown = records.len();
+    let mut response = reply::json(StatusCode::OK, &views(&Vec::from_iter(records.into_iter().chain(older)), shown))?;
+    if let Some(next) = next {
+        reply::set(&mut response, LINK, &format!("</jobs/{id}/revisions?{}>; rel=\"next\"", query.with_cursor(&next.to_string())));
+    }
     reply::mark(&mut response, is_current, false);
     Ok(response)
+}
+
+/// The revisions of a page, and the first one of the next page.
+async fn page(
+    context: &Context,
+    id: JobId,
+    mut before: Option<Revision>,
+    limit: usize,
+) -> Result<(Vec<JobRecord>, Option<JobRecord>), Problem> {
+    // Reads the ledger first. A revision that is recorded in between is then in the database.
+    let mut found = context.engine.unrecorded_changes(id);
+    found.retain(|record| before.is_none_or(|before| record.revision < before));
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    loop {
+        for record in found {
+            if records.len() >= limit || bytes >= PAGE_BYTES_MAX {
+                return Ok((records, Some(record)));
+            }
+            bytes += record.spec.as_ref().map_or(0, |spec| spec.as_str().len());
+            before = Some(record.revision);
+            records.push(record);
+        }
+        found = context.store.revisions(id, before, REVISIONS_AT_ONCE).await?;
+        if found.is_empty() {
+            return Ok((records, None));
+        }
+    }
 }
 
 pub fn views(records: &[JobRecord], limit: usize) -> Vec<RevisionView> {

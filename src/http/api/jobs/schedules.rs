@@ -39,7 +39,7 @@ pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
 pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
     let now = context.now_to_show();
     let from = after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
-    let warnings = lookup::warnings::of_job(context, job, None).into_iter().collect();
+    let warnings = lookup::warnings::of_job(context, job).into_iter().collect();
     Next { warnings, ..Next::of(job, context.engine.agenda(job, None), now, from, count as usize) }
 }
 

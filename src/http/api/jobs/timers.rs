@@ -19,7 +19,7 @@ use crate::message::request::Request;
 use crate::message::{job_json, json};
 use chrono_flow_api::views::jobs::timers::{KeyedTimer, SetTimer, TimerBatch, TimerResult, TimerResults, TimerState, TimerView};
 use chrono_flow_api::views::open::Open;
-use chrono_flow_engine::api::{EngineError, TimerEdited};
+use chrono_flow_engine::api::{EngineError, JobChange, TimerEdited};
 use chrono_flow_model::limits::TIMER_EDITS_MAX;
 use chrono_flow_model::{JobId, Misfit, TimerEdit, Trigger, UnixMs, form};
 
@@ -161,7 +161,9 @@ pub async fn queues(context: Arc<Context>, request: Request) -> Answer {
 pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let (job, _) = lookup::load(&context, request.job_id()?).await?;
-    context.engine.check_timers(job.id, &job_json::parse(&object, Some(&job), context.reading())?).await?;
+    let spec = job_json::parse(&object, Some(&job), context.reading())?;
+    let allowed = context.engine.allow(JobChange::Replace { id: job.id, expected: None, spec }).await?;
+    context.engine.check_timers(&allowed).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 

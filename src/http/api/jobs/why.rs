@@ -107,7 +107,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     context.engine.add_calls(&mut hooks).await;
     why::hooks::explain_hooks(&mut explanation, &hooks);
     // The record can't show that a success hides a failure, or that a step will never run.
-    let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job, None));
+    let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));
     explanation.advice.extend(warnings.map(|warning| format!("Warning about the present job: {warning}")));
     if !is_step {
         explanation.advice.extend(warnings_of_steps(context, id));
@@ -140,7 +140,7 @@ async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {
     let steps = context.engine.job_flow(root).steps.into_iter().skip(1).take(STEPS_MAX).filter_map(|step| context.engine.job(step.job_id?));
     let all = steps.flat_map(|step| {
-        let warnings = lookup::warnings::of_job(context, &step, None).into_iter();
+        let warnings = lookup::warnings::of_job(context, &step).into_iter();
         warnings.map(move |warning| format!("Warning about the step `{}`: {warning}", step.spec.name))
     });
     all.take(STEP_WARNINGS_MAX).collect()

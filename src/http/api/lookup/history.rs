@@ -10,7 +10,7 @@ use crate::auth::guard::{EngineGuard, StoreGuard};
 use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
-use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError};
+use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError, rows_of_page};
 
 /// A run that has ended, and is due more than this ahead, was dated by a wrong clock (PROTOCOL H4).
 const AHEAD_MS_MAX: i64 = 60_000;
@@ -91,7 +91,8 @@ pub async fn select(
         Err(error) => return Err(error),
     };
     let (runs, next) = merge(live.runs, stored.runs, |id| engine.live_run(id).is_some(), live.end.max(stored.end), limit);
-    let searched_to = next.filter(|_| runs.len() < limit).map(|next| next.scheduled_at);
+    let is_full = runs.len() >= limit || rows_of_page(&runs).is_some();
+    let searched_to = next.filter(|_| !is_full).map(|next| next.scheduled_at);
     Ok(Page { runs, next, is_from_ledger, searched_to, rows_read: stored.rows_read })
 }
 
@@ -140,6 +141,7 @@ fn merge(
     runs.extend(stored.into_iter().filter(|run| !live_ids.contains(&run.id) && !is_live(run.id)));
     runs.retain(|run| Some(RunCursor::of(run)) >= end);
     runs.sort_by_key(|run| Reverse(RunCursor::of(run)));
+    let limit = limit.min(rows_of_page(&runs).unwrap_or(limit));
     let is_cut = runs.len() > limit;
     runs.truncate(limit);
     let next = if is_cut { runs.last().map(RunCursor::of) } else { end };

@@ -1,5 +1,6 @@
 //! The warnings about jobs and grants, by the objects that the caller sees.
 
+use crate::auth::guard::AllowedChange;
 use crate::context::Context;
 use chrono_flow_api::policy_warnings;
 use chrono_flow_api::warnings::{self, Around, settings};
@@ -23,8 +24,22 @@ impl Around for Seen<'_> {
     }
 }
 
-/// `old` is the job before a change.
-pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
+pub fn of_job(context: &Context, job: &Job) -> Vec<Warning> {
+    of_version(context, job, None, Vec::new())
+}
+
+/// Those of a change that is made. `old` is the job before it.
+pub fn of_changed(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
+    of_version(context, job, old, context.engine.warnings_after(old, job.id))
+}
+
+/// Those that a change would get.
+pub fn of_draft(context: &Context, job: &Job, old: Option<&Job>, allowed: &AllowedChange) -> Vec<Warning> {
+    of_version(context, job, old, context.engine.warnings_before(allowed))
+}
+
+/// `of_edit` are about the other things that the change from `old` breaks.
+fn of_version(context: &Context, job: &Job, old: Option<&Job>, of_edit: Vec<Warning>) -> Vec<Warning> {
     let old_name = old.map(|old| &*old.spec.name);
     let mut around = context.engine.policies(Some(&policy_warnings::without_blank_parts(&job.spec.name)));
     around.extend(old_name.filter(|old| **old != *job.spec.name).into_iter().flat_map(|old| context.engine.policies(Some(old))));
@@ -32,7 +47,8 @@ pub fn of_job(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
     let counts_from = context.now_to_show().max(job.effective_from);
     found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), counts_from)));
     found.extend((job.revision > 1 || old.is_some()).then(|| skip_lost(context, job)).flatten());
-    found.extend(old.into_iter().flat_map(|old| context.engine.edit_warnings(old, Some(&job.spec))));
+    found.extend(of_edit);
+    found.extend(context.engine.warning_of_refusals(job));
     found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
     found.extend(context.engine.container_warning(&job.spec));
     found
@@ -43,10 +59,15 @@ pub fn of_workers(context: &Context, job: &JobSpec) -> Vec<Warning> {
     warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.container_warning(job)).collect()
 }
 
-/// Those about the open runs and the skips of the job that this one would replace.
-pub fn of_replacing(context: &Context, job: &JobSpec) -> Vec<Warning> {
-    let Some(old) = context.engine.job_named(&job.name) else { return Vec::new() };
-    context.engine.edit_warnings(&old, Some(job)).into_iter().chain(skip_lost(context, &Job { spec: job.clone(), ..old })).collect()
+/// Those about the open runs and the skips of the job that this one would replace, and about the earlier steps.
+pub fn of_replacing(context: &Context, allowed: &AllowedChange) -> Vec<Warning> {
+    let mut found = context.engine.warnings_before(allowed);
+    if let Some(spec) = allowed.spec()
+        && let Some(old) = context.engine.job_named(&spec.name)
+    {
+        found.extend(skip_lost(context, &Job { spec: spec.clone(), ..old }));
+    }
+    found
 }
 
 fn skip_lost(context: &Context, job: &Job) -> Option<Warning> {

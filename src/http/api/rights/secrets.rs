@@ -11,6 +11,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::warnings::Warned;
+use chrono_flow_api::warnings::secrets::{is_short, short_secret};
 
 /// `GET /secrets`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
@@ -25,7 +26,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let SecretValue { value } = json::read(request.object().await?, &context.present())?;
     let (path, old) = context.engine.secret_to_change(request.path_value()).await?;
     context.engine.set_secret(&path, &value, context.caller.requester(None)).await?;
-    let warnings = context.engine.secret_warnings(&path).await.into_iter().collect();
+    let warnings = context.engine.secret_warnings(&path).await.into_iter().chain(is_short(&value).then(short_secret)).collect();
     let status = if old.is_some() { StatusCode::OK } else { StatusCode::CREATED };
     reply::json(status, &Warned { changed: find(&context, &path).await?, warnings })
 }

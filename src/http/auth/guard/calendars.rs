@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, FlowError, Requester};
+use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineApi, EngineError, FlowError, Requester};
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::text::alike::meant;
@@ -93,8 +93,7 @@ impl EngineGuard {
     }
 
     pub async fn preview_backfill(&self, job: JobId, request: BackfillRequest) -> Outcome<BackfillPreview> {
-        self.need_flow(job, Permit::Operate).await?;
-        self.engine.get()?.preview_backfill(job, request).await
+        self.to_backfill(job).await?.preview_backfill(job, request).await
     }
 
     /// Whether a backfill would start a run. It tells no more than the history, so viewers may ask.
@@ -104,8 +103,13 @@ impl EngineGuard {
     }
 
     pub async fn start_backfill(&self, job: JobId, request: BackfillRequest, requester: Requester) -> Outcome<Backfill> {
+        self.to_backfill(job).await?.start_backfill(job, request, requester).await
+    }
+
+    /// The engine, for a backfill of this job or its preview.
+    async fn to_backfill(&self, job: JobId) -> Outcome<&dyn EngineApi> {
         self.need_flow(job, Permit::Operate).await?;
-        self.engine.get()?.start_backfill(job, request, requester).await
+        self.engine.get()
     }
 
     pub async fn steer_backfill(&self, id: RunId, action: BackfillAction, requester: Requester) -> Outcome<Backfill> {
@@ -130,7 +134,7 @@ impl EngineGuard {
     /// The cause of a wait can name the locks and needs of a hidden step.
     fn show_backfill(&self, mut backfill: Backfill) -> Backfill {
         let is_waiting = backfill.state == BackfillState::Running && backfill.open > 0;
-        backfill.cause.take_if(|_| is_waiting && self.job_flow(backfill.job_id).steps.iter().any(|step| step.job_id.is_none()));
+        backfill.cause.take_if(|_| is_waiting && self.has_hidden_steps(backfill.job_id));
         backfill
     }
 

@@ -1,61 +1,21 @@
-//! Restricts jobs and folders to those that the caller may see, and changes to those that the caller may make.
+//! Restricts jobs and folders to those that the caller may see, and checks the changes of folders.
 
 use std::sync::Arc;
 
-use futures::StreamExt;
-
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
-use chrono_flow_engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester, SortedJobs, Sorting};
-use chrono_flow_model::jobs::folder::{folders_of, lies_in, split};
+use chrono_flow_engine::api::{Coming, EngineError, JobList, Plan, Requester, SortedJobs, Sorting};
+use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::settings::{FOLDER, POLICY};
 use chrono_flow_model::{
-    Folder, FolderInfo, Grant, Job, JobId, JobRecord, JobSpec, PausedBy, Permit, Policy, Reach, Revision, Rule, SpecText, UnixMs, Warning,
+    Folder, FolderInfo, Grant, Job, JobId, JobRecord, JobSpec, PausedBy, Permit, Policy, Reach, Rule, SpecText, UnixMs,
 };
 use chrono_flow_store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
 
-/// This many new jobs are checked at once. A check may wait for the leader.
-const CHECKS_AT_ONCE: usize = 64;
-
 impl EngineGuard {
-    pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
-        self.change_or_force(change, false, requester).await
-    }
-
-    /// A forced change may make the parameters of timers invalid.
-    pub async fn change_or_force(&self, change: JobChange, is_forced: bool, requester: Requester) -> Outcome<Changed> {
-        let mut change = self.allowed_change(self.respelled(change).await?).await?;
-        let changed = match self.need_ties(&mut change).await? {
-            Some(unchanged) => unchanged,
-            None if is_forced => self.engine.get()?.change_by_force(change, requester).await.map_err(|error| self.show_error(error))?,
-            None => self.engine.get()?.change(change, requester).await.map_err(|error| self.show_error(error))?,
-        };
-        Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
-    }
-
-    /// Creates the jobs that the caller may create, with ids in this order. Returns one result for each.
-    pub async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Outcome<Vec<Outcome<JobId>>> {
-        let check = |(spec, requester)| async move {
-            let mut change = self.allowed_change(self.respelled(JobChange::Create(spec)).await?).await?;
-            self.need_ties(&mut change).await?;
-            match change {
-                JobChange::Create(spec) => Ok((spec, requester)),
-                _ => unreachable!("the checks keep the kind of a change"),
-            }
-        };
-        let checks: Vec<_> = jobs.into_iter().map(check).collect();
-        let checked: Vec<Outcome<_>> = futures::stream::iter(checks).buffered(CHECKS_AT_ONCE).collect().await;
-        let mut allowed = Vec::new();
-        let checked: Vec<Outcome<()>> = checked.into_iter().map(|job| job.map(|job| allowed.push(job))).collect();
-        let mut created = self.engine.get()?.create_all(allowed).await.into_iter();
-        // A job may have been deleted in the meantime.
-        let mut next_id = || created.next().transpose()?.and_then(|changed| changed.job).map(|job| job.id).ok_or(EngineError::NoSuchJob);
-        Ok(checked.into_iter().map(|checked| checked.and_then(|()| next_id()).map_err(|error| self.show_error(error))).collect())
-    }
-
     pub fn is_repeated(&self, requester: &Requester) -> bool {
         self.engine.read(|engine| engine.is_repeated(requester))
     }
@@ -103,12 +63,6 @@ impl EngineGuard {
 
     pub fn pending(&self, job: JobId) -> u32 {
         self.engine.read(|engine| engine.pending(job))
-    }
-
-    /// They tell of the settings around both names, so the caller must be an editor of both.
-    pub fn edit_warnings(&self, old: &Job, new: Option<&JobSpec>) -> Vec<Warning> {
-        let may_edit = new.into_iter().chain([&old.spec]).all(|job| self.caller.rights.over_job(&job.name).has(Permit::Edit));
-        if may_edit { self.engine.read(|engine| engine.edit_warnings(old, new)) } else { Vec::new() }
     }
 
     pub fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {
@@ -186,7 +140,7 @@ impl EngineGuard {
     }
 
     /// The job without the parts that the caller may not see.
-    fn show(&self, job: Job) -> Option<Job> {
+    pub(super) fn show(&self, job: Job) -> Option<Job> {
         let own = self.caller.rights.over_job(&job.spec.name);
         own.has(Permit::See).then(|| if own.has(Permit::Edit) { job } else { Job { spec: job.spec.without_secrets(), ..job } })
     }
@@ -221,78 +175,5 @@ impl EngineGuard {
             }
         };
         records.into_iter().map(show).collect()
-    }
-
-    /// The change as the caller may make it. For an admin, only the leader judges it, because this ledger may be behind.
-    async fn allowed_change(&self, change: JobChange) -> Outcome<JobChange> {
-        if self.caller.may_do_all() {
-            return Ok(change);
-        }
-        Ok(match change {
-            JobChange::Create(spec) => self.need_write(&spec, None).await.map(|()| JobChange::Create(spec))?,
-            JobChange::PutByName { expected, spec } => {
-                let old = self.engine.read(|engine| engine.job_named(&spec.name)).map(|job| job.spec);
-                self.need_write(&spec, old.as_ref()).await.map(|()| JobChange::PutByName { expected, spec })?
-            }
-            JobChange::Replace { id, expected, spec } => {
-                let job = self.need_on_job(id, Permit::Operate)?;
-                JobChange::Replace { id, expected: pinned(&job, expected)?, spec: self.allowed_spec(job, spec).await? }
-            }
-            JobChange::ForceDelete { id, expected } => {
-                JobChange::ForceDelete { id, expected: pinned(&self.need_on_job(id, Permit::Edit)?, expected)? }
-            }
-            JobChange::Delete { id, expected } => {
-                let job = self.need_on_job(id, Permit::Edit)?;
-                JobChange::Delete { id, expected: pinned(&job, expected)? }
-            }
-        })
-    }
-
-    /// The specification that the caller may write. An operator can only pause and resume a job, so the other fields don't change.
-    async fn allowed_spec(&self, job: Job, spec: JobSpec) -> Outcome<JobSpec> {
-        let paused = JobSpec { is_enabled: spec.is_enabled, ..job.spec };
-        match self.need_name(&paused.name) {
-            Ok(()) => self.need_write(&spec, Some(&paused)).await.map(|()| spec),
-            // Compares with the job as the caller sees it. Otherwise the answer would confirm a guess of a hidden value.
-            Err(_) if spec == paused.clone().without_secrets() => Ok(paused),
-            Err(refusal) => Err(refusal),
-        }
-    }
-
-    /// A job takes its open runs along, so only an admin moves it out of a policy.
-    async fn need_same_policies(&self, old: &str, new: &str) -> Outcome<()> {
-        if folders_of(old).all(|folder| lies_in(new, folder)) {
-            return Ok(());
-        } else if !self.catch_up().await {
-            return Err(EngineError::NoLeader("this controller can't tell which policies the job has".into()));
-        }
-        match self.engine.get()?.policies(Some(old)).iter().find(|it| !it.covers(new)) {
-            Some(left) => Err(EngineError::Forbidden(format!("only an admin can move a job out of `{}`, which has a policy", left.folder))),
-            None => Ok(()),
-        }
-    }
-
-    async fn need_write(&self, spec: &JobSpec, old: Option<&JobSpec>) -> Outcome<()> {
-        self.need_name(&spec.name)?;
-        if let Some(old) = old {
-            self.need_same_policies(&old.name, &spec.name).await?;
-        }
-        if let Some(calendar) = spec.calendar.as_deref().filter(|_| old.is_none_or(|old| old.calendar != spec.calendar)) {
-            self.need_calendar(calendar)?;
-        }
-        self.need_targets(Namer::Job(spec.name.clone()), &spec.notify, old.map(|old| &old.notify)).await
-    }
-
-    fn need_name(&self, name: &str) -> Outcome<()> {
-        let folder = folders_of(name).next().map_or("jobs outside of all folders".to_owned(), |folder| format!("the folder `{folder}`"));
-        self.need(self.caller.rights.over_job(name), Permit::Edit, &folder)
-    }
-}
-
-/// The revision for a change. It must be the one whose folder was checked, because the next one may be in another folder.
-fn pinned(job: &Job, expected: Option<Revision>) -> Outcome<Option<Revision>> {
-    match expected {
-        Some(expected) if expected != job.revision => Err(EngineError::Stale { current: job.revision }),
-        _ => Ok(Some(job.revision)),
     }
 }

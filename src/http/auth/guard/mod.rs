@@ -6,7 +6,7 @@
 //! - `flows` has those for flows and locks, and checks the edges and locks of a job.
 //! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
 //! - `history` has `StoreGuard`, which only reads. `secrets` has the methods for stored secrets.
-//! - `timers` has those for timers.
+//! - `timers` has those for timers. `job_changes` makes and previews the changes of jobs.
 //!
 //! Invariants:
 //! - The current folder of a job counts, according to the ledger, not the folder in the request. To move a job, the caller needs the right
@@ -14,6 +14,8 @@
 //! - An object that the caller may not see does not exist for the caller.
 //! - Only editors see secrets. If others send back the placeholder of a secret, the secret stays.
 //! - An answer never depends on a value that the caller may not see.
+//! - A preview passes the checks of its change. One function makes them, and its result is the only input of both: an `AllowedChange`, an
+//!   `AllowedRepair`, or the engine of `to_backfill`. The dry run of a calendar is a flag of its change.
 //! - The router has checked that the caller has the role of the route on some folder. A method without a check needs no more than that.
 
 mod calendars;
@@ -22,6 +24,7 @@ mod clock;
 mod cluster;
 mod flows;
 mod history;
+mod job_changes;
 mod jobs;
 mod notifications;
 mod occurrences;
@@ -35,5 +38,6 @@ mod workers;
 
 pub use checks::EngineGuard;
 pub use history::StoreGuard;
+pub use job_changes::AllowedChange;
 pub use rights::AuditPage;
 pub use timers::TimerCursor;

@@ -42,6 +42,7 @@ impl EngineGuard {
     pub async fn scan_live(&self, selection: &RunSelection, after: Option<RunCursor>, limit: usize) -> Scanned {
         let mut scan = Scan::new(&selection.filter, after, limit, &[selection.filter.job]);
         for mut read in scan.reads() {
+            read.rows = limit.max(1) + 1;
             if !self.sees_all() || !selection.is_indexed() {
                 read.rows = read.rows.max(LIVE_MAX);
             }

@@ -1,11 +1,11 @@
 //! The editors of a folder set its secrets. They also see the names of those in the folders above, because their jobs can use them.
 
 use chrono_flow_api::views::secrets::SecretInfo;
-use chrono_flow_api::warnings::secrets::{file_wins, shared_user};
+use chrono_flow_api::warnings::secrets::{file_wins, shared_user, target_secret_open};
 use chrono_flow_engine::api::{EngineError, FlowError, Requester};
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::settings::SECRET;
-use chrono_flow_model::{JobSpec, Warning};
+use chrono_flow_model::{EnvValue, JobSpec, Target, Warning};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -74,7 +74,44 @@ impl EngineGuard {
     pub async fn secret_warnings(&self, path: &str) -> Vec<Warning> {
         let Ok(engine) = self.to_change(SECRET, path) else { return Vec::new() };
         let shared = shared_user(path, &engine.workers_exposing(path.to_owned()).await);
-        file_wins(path, &engine.workers_with_file(path)).into_iter().chain(shared).collect()
+        let mut warnings = Vec::from_iter(file_wins(path, &engine.workers_with_file(path)).into_iter().chain(shared));
+        // The target may have been set before its secret.
+        let named = Some(EnvValue::Secret(path.to_owned()));
+        let is_user = |target: &Target| target.owner.is_none() && (target.url == named || target.key == named);
+        if self.caller.may_do_all()
+            && self.notifications().targets.iter().any(|(_, target, _)| is_user(target))
+            && self.can_jobs_read(path).await
+        {
+            warnings.push(target_secret_open(path));
+        }
+        warnings
+    }
+
+    /// The secrets of an admin's target that jobs can read. That of an owner shares the secrets of its folder by design.
+    pub async fn open_secrets_of(&self, target: &Target) -> Vec<Warning> {
+        let mut warnings = Vec::new();
+        if target.owner.is_some() || !self.caller.may_do_all() {
+            return warnings;
+        }
+        for (field, value) in [("url", &target.url), ("key", &target.key)] {
+            if let Some(EnvValue::Secret(path)) = value
+                && self.can_jobs_read(path).await
+            {
+                warnings.push(target_secret_open(path).at(field));
+            }
+        }
+        warnings
+    }
+
+    async fn can_jobs_read(&self, path: &str) -> bool {
+        let Ok(engine) = self.to_change(SECRET, path) else { return false };
+        let is_stored = self.secrets().await.iter().any(|secret| secret.path == path);
+        // No job gets a file that only controllers have.
+        if !is_stored && engine.workers_with_file(path).is_empty() {
+            return false;
+        }
+        let folder = split(path).0;
+        folder.is_empty() || self.folders().await.unwrap_or_default().iter().any(|known| known.path == folder && known.jobs > 0)
     }
 
     /// The warning about a shared user, for the outermost secret in a folder.

@@ -5,12 +5,17 @@
 use chrono_flow_api::views::jobs::timers::{TimerDelay, TimerDelayKind, TimerQueueView, TimerState, TimerView};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_engine::api::{EngineError, Relation, TimerEdited, TimerInfo, TimerQueue, TimerWait};
-use chrono_flow_model::{JobId, JobSpec, Permit, Permits, Timer, TimerEdit, UnixMs};
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::runs::size;
+use chrono_flow_model::{JobId, Permit, Permits, Timer, TimerEdit, UnixMs};
 
 use super::checks::{EngineGuard, Outcome};
 
 /// A position in the timers of a job: a time and a number.
 pub type TimerCursor = (UnixMs, u64);
+
+/// A page is read in pieces of this many timers, because each may have 64 KiB of parameters.
+const TIMERS_AT_ONCE: usize = 32;
 
 impl EngineGuard {
     /// Returns one result for each edit.
@@ -20,7 +25,16 @@ impl EngineGuard {
             Ok(own) => own,
             Err(_) => self.need_current().await.and_then(|()| self.need_to_edit(job, &edits))?,
         };
-        self.engine.get()?.edit_timers(job, edits, self.caller.name.to_string(), own.has(Permit::Operate)).await
+        let engine = self.engine.get()?;
+        let results = engine.edit_timers(job, edits, self.caller.name.to_string(), own.has(Permit::Operate)).await?;
+        let by_step = results.iter().find_map(|result| match result {
+            Err(EngineError::Flow(error)) if !error.jobs.is_empty() => Some(error),
+            _ => None,
+        });
+        if let Some(error) = by_step {
+            engine.note_refused_timer(job, error).await;
+        }
+        Ok(results.into_iter().map(|result| result.map_err(|error| self.show_error(error))).collect())
     }
 
     fn need_to_edit(&self, job: JobId, edits: &[TimerEdit]) -> Outcome<Permits> {
@@ -36,23 +50,30 @@ impl EngineGuard {
         Ok(own)
     }
 
-    /// Refuses a version of the job that its timers could not run with.
-    pub async fn check_timers(&self, job: JobId, spec: &JobSpec) -> Outcome<()> {
-        self.need_on_job(job, Permit::Edit)?;
-        self.engine.get()?.check_timers(job, spec).await.map_err(|error| self.show_error(error))
-    }
-
     pub fn timer(&self, job: JobId, key: &str, now: UnixMs) -> Option<TimerView> {
         self.engine.read(|engine| engine.timer(job, key)).filter(|_| self.sees(job)).map(|info| self.timer_view(info, now))
     }
 
     /// A page of the timers and deliveries of a job, and the cursor of the next page.
     pub fn timers(&self, job: JobId, after: Option<TimerCursor>, limit: usize, now: UnixMs) -> (Vec<TimerView>, Option<TimerCursor>) {
-        let mut found = if self.sees(job) { self.engine.read(|engine| engine.timers(job, after, limit + 1)) } else { Vec::new() };
-        let has_more = found.len() > limit;
-        found.truncate(limit);
-        let next = found.last().filter(|_| has_more).map(|last| (last.timer.at, last.timer.number));
-        (found.into_iter().map(|info| self.timer_view(info, now)).collect(), next)
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        let mut last = after;
+        while self.sees(job) {
+            let found = self.engine.read(|engine| engine.timers(job, last, TIMERS_AT_ONCE));
+            if found.is_empty() {
+                break;
+            }
+            for info in found {
+                if page.len() >= limit || bytes >= PAGE_BYTES_MAX {
+                    return (page, last);
+                }
+                bytes += size::of_values(&info.timer.parameters);
+                last = Some((info.timer.at, info.timer.number));
+                page.push(self.timer_view(info, now));
+            }
+        }
+        (page, None)
     }
 
     /// The queue of one job, or of all, by id.

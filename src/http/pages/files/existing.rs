@@ -49,7 +49,7 @@ pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -
             engine.folders().await?.into_iter().filter(|it| is_wanted(&it.path)).map(|it| json!(FolderListed::new(it, true))).collect()
         }
         LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
-        HOOK => engine.hooks().iter().filter(|hook| is_wanted(&hook.name)).map(|hook| json!(hook)).collect(),
+        HOOK => engine.own_hooks().iter().filter(|hook| is_wanted(&hook.name)).map(|hook| json!(hook)).collect(),
         CALENDAR => engine.calendars().iter().filter(|it| is_wanted(&it.name)).map(|it| json!(CalendarView::new(it, None))).collect(),
         "target" if has(Permit::Edit) => targets::views(context).iter().map(|target| json!(target)).collect(),
         "notifications" if has(Permit::Edit) => vec![json!(engine.notifications().announcements.without_secrets())],

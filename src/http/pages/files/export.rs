@@ -21,8 +21,8 @@ use chrono_flow_model::{Job, JobId};
 use chrono_flow_store::JobFilter;
 use chrono_flow_ui::pages::files::export::{self, ExportPage};
 
-use super::aside::{aside, in_time};
 use super::existing;
+use super::time_limit::in_time;
 
 /// `GET /ui/export`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -62,9 +62,7 @@ async fn collect(context: &Arc<Context>, folder: Option<&str>, job: Option<&Job>
         }
         let is_wanted = |path: &str| folder.is_none_or(|folder| kind.is_setting && path == folder || lies_in(path, folder));
         match existing::settings(context, kind, is_wanted).await? {
-            Some(things) => {
-                export = aside(move || with(export, |export| things.iter().for_each(|thing| export.add(kind, thing, now)))).await?
-            }
+            Some(things) => things.iter().for_each(|thing| export.add(kind, thing, now)),
             None => export.leave_out(kind),
         }
     }
@@ -72,18 +70,13 @@ async fn collect(context: &Arc<Context>, folder: Option<&str>, job: Option<&Job>
     loop {
         let page = context.engine.jobs(&filter, after, PAGE_ROWS_DEFAULT).await?;
         after = page.jobs.last().filter(|_| page.has_more).map(|job| job.id);
-        let own = context.clone();
-        let add = move |export: &mut Export| page.jobs.iter().for_each(|job| export.add(Kind::job(), &existing::job(&own, job), now));
-        export = aside(move || with(export, add)).await?;
+        for job in &page.jobs {
+            export.add(Kind::job(), &existing::job(context, job), now);
+        }
         if after.is_none() || export.bytes() > bytes_max {
             return Ok(Some(export).filter(|export| export.bytes() <= bytes_max));
         }
     }
-}
-
-fn with(mut export: Export, change: impl FnOnce(&mut Export)) -> Export {
-    change(&mut export);
-    export
 }
 
 fn download(name: Option<&str>, exported: Option<Exported>) -> Answer {

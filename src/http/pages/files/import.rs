@@ -21,10 +21,12 @@ use chrono_flow_api::documents::pasted::{FORMATS, Pasted};
 use chrono_flow_api::documents::plan::Action;
 use chrono_flow_api::documents::preview::Preview;
 use chrono_flow_api::documents::rehearsal::Rehearsal;
+use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::input::encoding::Text;
+use chrono_flow_platform::os::team_threads;
 use chrono_flow_ui::pages::files::import::{self, Stage};
 
-use super::aside::{aside, in_time};
+use super::time_limit::in_time;
 use super::{apply, existing};
 
 /// `GET /ui/import`
@@ -49,7 +51,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     }
     // In its own task, so that a closed tab does not stop it halfway.
     let own = context.clone();
-    let applying = tokio::spawn(async move { (apply::all(&own, &mut preview.steps).await, preview) });
+    let applying = team_threads::spawn(async move { (apply::all(&own, &mut preview.steps).await, preview) });
     let (outcomes, preview) = applying.await.map_err(Problem::internal)?;
     show(&context, &request, StatusCode::OK, &preview.pasted, &Stage::Applied { preview: &preview, outcomes: &outcomes })
 }
@@ -74,31 +76,28 @@ fn pasted(form: &Form) -> Pasted {
 
 async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem> {
     let now = context.now_to_show();
-    let mut read = aside(move || pasted.read(now)).await?.map_err(|why| Problem::unprocessable("invalid_value", why))?;
+    let mut read = pasted.read(now).map_err(|why| Problem::unprocessable("invalid_value", why))?;
     if !context.engine.catch_up().await {
         return Err(Problem::unavailable("there is no plan, because this controller has no contact with a leader. Try again soon"));
     }
     let there = existing::look_up(context, &read.documents.read).await?;
-    let own = context.clone();
-    let mut preview = aside(move || {
-        let context = own;
-        // The guard shows the stored secrets only to admins, so others learn nothing from this.
-        hide_known_secrets(&mut read.documents.read, &there, |question| targets::same_secrets(&context, question).unwrap_or_default());
-        let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
-        rehearsal.rights = Some(context.caller.rights.clone());
-        rehearsal.policies = context.engine.policies(None);
-        rehearsal.targets = Some(context.engine.notifications().targets);
-        let world = World { now, time_zone: context.settings.time_zone.to_string(), sees_secrets: existing::sees_secrets(&context) };
-        Preview::new(read, &there, &world, rehearsal, |id| Some(context.engine.agenda(&context.engine.job(id)?, None)?.marks().clone()))
-    })
-    .await?;
+    // The guard shows the stored secrets only to admins, so others learn nothing from this.
+    hide_known_secrets(&mut read.documents.read, &there, |question| targets::same_secrets(context, question).unwrap_or_default());
+    let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
+    rehearsal.rights = Some(context.caller.rights.clone());
+    rehearsal.policies = context.engine.policies(None);
+    rehearsal.targets = Some(context.engine.notifications().targets);
+    let world = World { now, time_zone: context.settings.time_zone.to_string(), sees_secrets: existing::sees_secrets(context) };
+    let mut preview =
+        Preview::new(read, &there, &world, rehearsal, |id| Some(context.engine.agenda(&context.engine.job(id)?, None)?.marks().clone()));
     for (step, row) in preview.steps.iter().zip(&mut preview.rows) {
         let job = ["env", "http", "container"].iter().any(|field| step.fields.contains_key(*field)).then(|| step.job()).flatten();
         row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_workers(context, job)).map(|warning| warning.to_string()));
-        let edited = step.changes_parameters_or_times().then(|| step.job()).flatten();
-        row.notes.extend(edited.iter().flat_map(|job| lookup::warnings::of_replacing(context, job)).map(|warning| warning.to_string()));
-        if let Some(job) = &edited {
-            row.notes.extend(pauses::of_replacing(context, job).await.map(|warning| warning.to_string()));
+        if let Some(spec) = step.changes_parameters_or_times().then(|| step.job()).flatten()
+            && let Ok(allowed) = context.engine.allow(JobChange::PutByName { expected: None, spec }).await
+        {
+            let warnings = lookup::warnings::of_replacing(context, &allowed).into_iter();
+            row.notes.extend(warnings.chain(pauses::of_replacing(context, &allowed).await).map(|warning| warning.to_string()));
         }
         if step.kind.key == CALENDAR && step.action == Action::Change {
             let found = apply::set_calendar(context, step, true).await?;

@@ -67,8 +67,8 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
     if !dropped.is_empty() {
         warning += &format!(" This drops {}. Nobody is told that this work stays undone.", ui::listed(dropped.into_iter()));
     }
-    let deleted = ids.iter().filter(|_| action == "delete").filter_map(|id| visit.job(*id));
-    warning.extend(deleted.flat_map(|job| visit.context.engine.edit_warnings(&job, None)).take(NAMES_SHOWN).map(|it| format!(" {it}")));
+    let deleted = ids.iter().filter(|_| action == "delete").filter_map(|id| visit.context.engine.allow_deletion(*id).ok());
+    warning.extend(deleted.flat_map(|it| visit.context.engine.warnings_before(&it)).take(NAMES_SHOWN).map(|it| format!(" {it}")));
     warning.extend(warnings.iter().take(NAMES_SHOWN).map(|it| format!(" {} {}", it.text, it.remedy)));
     let anyway = if warning.is_empty() { "" } else { " anyway" };
     let question = Question {

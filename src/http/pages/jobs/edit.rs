@@ -157,8 +157,14 @@ impl<'a> Editing<'a> {
         let now = context.now_to_show();
         let (id, created_at) = self.current.as_ref().map_or((JobId(0), now), |job| (job.id, job.created_at));
         let job = Job { id, revision: 1, created_at, updated_at: now, effective_from: now, spec };
+        let change = match &self.current {
+            Some(_) => JobChange::Replace { id, expected: None, spec: job.spec.clone() },
+            None => JobChange::Create(job.spec.clone()),
+        };
+        // A draft that the caller may not save is judged only by itself, and by what the caller sees.
+        let Ok(allowed) = context.engine.allow(change).await else { return lookup::warnings::of_job(context, &job) };
         let dropped = pauses::of_edit(context, self.current.as_ref(), &job.spec).await;
-        lookup::warnings::of_job(context, &job, self.current.as_ref()).into_iter().chain(dropped).collect()
+        lookup::warnings::of_draft(context, &job, self.current.as_ref(), &allowed).into_iter().chain(dropped).collect()
     }
 
     /// Wrong values move to the other view too. Only input that has no place there prevents the switch.

@@ -76,7 +76,9 @@ async fn show(context: &Arc<Context>, headers: &HeaderMap, edited: Option<&HookI
     let mut all = context.engine.hooks();
     hooks::complete(context, headers, &mut all).await;
     let may_create = context.caller.check(Permit::Edit).is_ok();
-    let content = HooksPage { all: &all, may_create, may_change: &|name| context.engine.may_set_hook(name), edited, saved };
+    let may_change = &|name: &str| context.engine.may_set_hook(name);
+    let may_delete = &|name: &str| context.engine.may_delete_hook(name);
+    let content = HooksPage { all: &all, may_create, may_change, may_delete, edited, saved };
     let visit = Visit::of(context, headers);
     visit.show("hooks", "Hooks", &page(&content, &visit.clock))
 }

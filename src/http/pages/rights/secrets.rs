@@ -9,10 +9,12 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_api::views::secrets::SecretValue;
+use chrono_flow_api::warnings::secrets::{is_short, short_secret};
 use chrono_flow_ui::WRITE_ONLY;
 use chrono_flow_ui::pages::secrets::{SecretsPage, ask_to_delete, saved_link, secrets};
 
-/// `GET /ui/secrets`. `path` fills the form, `saved` reports a change, and `delete` asks before a deletion.
+/// `GET /ui/secrets`. `path` fills the form, `saved` reports a change, `short` that its value was short, and `delete` asks before a
+/// deletion.
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let visit = Visit::of(&context, &request.headers);
     if let Some(path) = request.query.one("delete")? {
@@ -21,7 +23,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     context.engine.catch_up().await;
     let all = context.engine.secrets().await;
     let saved = request.query.one("saved")?.and_then(|path| all.iter().find(|secret| secret.path == path));
-    let warnings = if let Some(secret) = saved { context.engine.secret_warnings(&secret.path).await } else { Vec::new() };
+    let mut warnings = if let Some(secret) = saved { context.engine.secret_warnings(&secret.path).await } else { Vec::new() };
+    if saved.is_some() && request.query.boolean("short")? == Some(true) {
+        warnings.push(short_secret());
+    }
     let page = SecretsPage {
         all: &all,
         may_change: &|path| context.engine.may_set_secret(path),
@@ -46,5 +51,6 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let SecretValue { value } = json::read(body.into_iter().collect(), &context.present())?;
     let (path, _) = context.engine.secret_to_change(form.text("path")).await?;
     context.engine.set_secret(&path, &value, requester).await?;
-    Ok(reply::redirect(&saved_link(&path)))
+    let short = if is_short(&value) { "&short=true" } else { "" };
+    Ok(reply::redirect(&(saved_link(&path) + short)))
 }

@@ -11,6 +11,7 @@ mod tests;
 pub(super) mod written;
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use crate::input::{encoding, words};
 use crate::text::visible;
@@ -69,14 +70,24 @@ impl<'a> Parameters<'a> {
         self.checker(false)(given)
     }
 
-    /// Like `check` if a run `has_all` its values, or else like `check_given`. It compiles the patterns once, for any number of runs.
+    /// Like `check` if a run `has_all` its values, or else like `check_given`. It compiles the patterns and checks the defaults once, for
+    /// any number of runs.
     pub fn checker(self, has_all: bool) -> impl Fn(&Values) -> Result<(), Refusal> {
-        let ruled = Vec::from_iter(self.iter().filter_map(|parameter| parameter.rule.map(|rule| (parameter, rule, rule.matcher()))));
+        let mut ruled = Vec::new();
+        for parameter in self.iter() {
+            if let Some(rule) = parameter.rule {
+                ruled.push((parameter, rule, rule.matcher(), OnceLock::new()));
+            }
+        }
         move |given| {
-            ruled.iter().try_for_each(|(parameter, rule, allows)| match given.get(parameter.name) {
-                None if !has_all => Ok(()),
-                value => parameter.check_by(rule, allows, value.map(String::as_str)),
-            })
+            for (parameter, rule, allows, of_default) in &ruled {
+                match given.get(parameter.name) {
+                    Some(value) => parameter.check_by(rule, allows, Some(value))?,
+                    None if has_all => of_default.get_or_init(|| parameter.check_by(rule, allows, None)).clone()?,
+                    None => {}
+                }
+            }
+            Ok(())
         }
     }
 

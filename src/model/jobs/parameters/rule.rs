@@ -1,10 +1,12 @@
 //! The values that a parameter allows. A command gets a value exactly as it was given, so each type has only one spelling.
 
+use std::sync::OnceLock;
+
 use regex_lite::{Regex, RegexBuilder};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{form, limits};
+use crate::{budget, form, limits};
 
 /// The size of a compiled pattern. The time of a match is at most proportional to it, and to the length of the value.
 const COMPILED_BYTES_MAX: usize = 64 * 1024;
@@ -38,10 +40,15 @@ pub struct ParameterRule {
 }
 
 impl ParameterRule {
-    /// Compiles the pattern once, for any number of values.
+    /// Compiles the pattern for the first value, and keeps it for all others.
     pub(super) fn matcher(&self) -> impl Fn(&str) -> bool {
-        let pattern = self.pattern.as_deref().map(whole_match);
+        let compiled = OnceLock::new();
         move |value| {
+            let matches = |pattern: &str| {
+                // A match can take milliseconds, and a request can have thousands of values.
+                budget::end_if_unwanted();
+                compiled.get_or_init(|| whole_match(pattern)).as_ref().is_ok_and(|pattern| pattern.is_match(value))
+            };
             let has_type = match self.kind {
                 ParameterType::Text => true,
                 // A shell would read `010` as 8.
@@ -51,7 +58,7 @@ impl ParameterRule {
             };
             has_type
                 && (self.choices.is_empty() || self.choices.iter().any(|choice| choice == value))
-                && pattern.as_ref().is_none_or(|pattern| pattern.as_ref().is_ok_and(|pattern| pattern.is_match(value)))
+                && self.pattern.as_deref().is_none_or(matches)
         }
     }
 
@@ -80,6 +87,7 @@ impl ParameterRule {
 }
 
 pub(super) fn whole_match(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    budget::end_if_unwanted();
     let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_BYTES_MAX).build();
     // By itself first, because `a)|(b` would get out of the group.
     compile(pattern)?;

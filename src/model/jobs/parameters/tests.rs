@@ -4,6 +4,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
+use crate::budget::{Abandoned, Budget};
 use crate::jobs::rules;
 use crate::{JobSpec, Misfit, SpecText, UnixMs, Values, form};
 
@@ -86,6 +87,18 @@ fn only_a_job_with_a_rule_keeps_its_order_and_needs_level_7() {
         assert_eq!(text.as_str(), format!(r#"{{"command":"true","kind":"level {level}","name":"a","parameters":{stored}}}"#));
         assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&spec).unwrap()), Ok(spec));
     }
+}
+
+#[test]
+fn a_check_ends_when_its_client_leaves_and_matches_a_default_only_once() {
+    let spec = read(json!({"parameters": {"P": {"pattern": "a+", "default": "a"}}})).unwrap();
+    let check = spec.declared().checker(true);
+    let budget = Budget::new(0);
+    assert_eq!(budget.run(|| check(&Values::new())), Ok(Ok(())), "no check is too costly");
+
+    budget.end();
+    assert_eq!(budget.run(|| check(&Values::from([("P".into(), "a".into())]))), Err(Abandoned));
+    assert_eq!(budget.run(|| check(&Values::new())), Ok(Ok(())), "a second match would be abandoned");
 }
 
 proptest! {

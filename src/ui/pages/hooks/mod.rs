@@ -15,6 +15,7 @@ pub struct HooksPage<'a> {
     pub all: &'a [HookInfo],
     pub may_create: bool,
     pub may_change: &'a dyn Fn(&str) -> bool,
+    pub may_delete: &'a dyn Fn(&str) -> bool,
     pub edited: Option<&'a HookInfo>,
     /// The hook that has just got a key.
     pub saved: Option<&'a HookInfo>,
@@ -31,19 +32,19 @@ pub fn page(page: &HooksPage, clock: &Clock) -> Markup {
             @if page.all.is_empty() {
                 div.empty { h2 { "There are no hooks yet" } p { "An editor creates one, and gives its URL and its key to the sender." } }
             }
-            @for hook in page.all { (entry(hook, (page.may_change)(&hook.name), clock)) }
+            @for hook in page.all { (entry(hook, page, clock)) }
             @if page.may_create { (forms::form(page.edited)) }
         }
     }
 }
 
-fn entry(info: &HookInfo, may_change: bool, clock: &Clock) -> Markup {
+fn entry(info: &HookInfo, page: &HooksPage, clock: &Clock) -> Markup {
     let HookInfo { name, hook, .. } = info;
     let link = |action: &str| format!("/ui/hooks?{action}={}", query_value(name));
     html! {
         section {
             h2 { bdi { (name) } }
-            @if let Some(problem) = &info.problem { div.notice.failed { (icon("failed")) p { "It can start nothing now: " (prose(problem)) "." } } }
+            @if let Some(problem) = &info.problem { div.notice.failed { (icon("failed")) p { "It refuses calls: " (prose(problem)) "." } } }
             (copyable(&info.url))
             dl.facts {
                 div {
@@ -65,10 +66,12 @@ fn entry(info: &HookInfo, may_change: bool, clock: &Clock) -> Markup {
                     }
                 }
             }
-            @if may_change {
+            @if (page.may_delete)(name) {
                 p.actions {
-                    a.button href={ (link("edit")) "#set" } aria-label={ "Edit " (name) } { "Edit" }
-                    a.button href=(link("new_key")) aria-label={ "New key for " (name) } { "New key…" }
+                    @if (page.may_change)(name) {
+                        a.button href={ (link("edit")) "#set" } aria-label={ "Edit " (name) } { "Edit" }
+                        a.button href=(link("new_key")) aria-label={ "New key for " (name) } { "New key…" }
+                    }
                     a.button href=(link("delete")) aria-label={ "Delete " (name) } { "Delete…" }
                 }
             }

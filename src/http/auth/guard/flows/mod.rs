@@ -5,7 +5,7 @@ mod ties;
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
-use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Permit, Run, RunId, Step, UnixMs, Values};
+use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Permit, Run, RunId, Step, UnixMs, Values, Warning};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -21,7 +21,7 @@ impl EngineGuard {
 
     pub async fn trigger_flow(&self, job: JobId, parameters: Values, requester: Requester) -> Outcome<Triggered> {
         self.need_flow(job, Permit::Start).await?;
-        self.engine.get()?.trigger_flow(job, parameters, requester).await
+        self.engine.get()?.trigger_flow(job, parameters, requester).await.map_err(|error| self.show_error(error))
     }
 
     /// Checks a permit on a job and its later steps.
@@ -73,6 +73,16 @@ impl EngineGuard {
         flow
     }
 
+    pub(super) fn has_hidden_steps(&self, job: JobId) -> bool {
+        self.job_flow(job).steps.iter().any(|step| step.job_id.is_none())
+    }
+
+    /// The warning that a step in another folder has refused the values of this job.
+    pub fn warning_of_refusals(&self, job: &Job) -> Option<Warning> {
+        let warning = self.engine.read(|engine| engine.warning_of_refusals(job.id))?;
+        (self.sees(job.id) && !warning.is_among(&job.spec.ignore_warnings)).then_some(warning)
+    }
+
     /// The descendants of a job that the caller may see.
     pub fn later_steps(&self, job: JobId) -> Vec<Job> {
         self.related(Relation::Later(job)).iter().filter_map(|name| self.job_named(name)).collect()
@@ -117,13 +127,12 @@ impl EngineGuard {
         self.to_change(LOCK, &name)?.set_lock(name, lock, requester).await.map_err(|error| self.show_error(error))
     }
 
-    /// Leaves out the names of jobs that the caller may not see.
-    pub(super) fn show_error(&self, mut error: EngineError) -> EngineError {
-        if let EngineError::Flow(error) = &mut error {
-            error.has_hidden = !error.jobs.iter().all(|name| self.sees_name(name));
-            error.jobs.retain(|name| self.sees_name(name));
-        }
-        error
+    /// Leaves out the names of jobs that the caller may not see, and the rules of their parameters.
+    pub(super) fn show_error(&self, error: EngineError) -> EngineError {
+        let EngineError::Flow(mut error) = error else { return error };
+        error.has_hidden = !error.jobs.iter().all(|name| self.sees_name(name));
+        error.jobs.retain(|name| self.sees_name(name));
+        if error.has_hidden { error.without_rule(true).into() } else { EngineError::Flow(error) }
     }
 
     /// The flow with all its steps, if the caller may see one of them.

@@ -79,7 +79,20 @@ impl EngineGuard {
             let writers = [self.related(Relation::UpTo(&parents)), related(Relation::EarlierInKnownFlows)].concat();
             self.need_on_all(&writers, Permit::Edit, "all earlier steps that could fill a new parameter")?;
         }
-        Ok(())
+        old.map_or(Ok(()), |old| self.need_for_new_hooks(old, spec, earlier))
+    }
+
+    /// A new name or a new parent can put a job behind a hook. That needs the right that saving the hook for this job would need.
+    /// `earlier` has the new parents and their ancestors.
+    fn need_for_new_hooks(&self, old: &Job, spec: &JobSpec, mut earlier: Vec<String>) -> Outcome<()> {
+        if earlier.is_empty() && old.spec.name == spec.name {
+            return Ok(());
+        }
+        let on = "all later steps, because this change lets a hook start them";
+        let Err(refusal) = self.need_on_all(&self.related(Relation::Later(old.id)), Permit::Start, on) else { return Ok(()) };
+        earlier.push(spec.name.to_string());
+        let hooks = |jobs: &[String]| self.engine.read(|engine| engine.hooks_reaching(jobs));
+        if hooks(&earlier).is_subset(&hooks(&self.related(Relation::UpTo(&[&old.spec.name])))) { Ok(()) } else { Err(refusal) }
     }
 
     /// Gives new names their stored spelling, unless the list would then have a name twice.

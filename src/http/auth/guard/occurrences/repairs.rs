@@ -10,6 +10,13 @@ use chrono_flow_model::{JobId, Occurrence, Permit, RepairRequest, Repaired, RunI
 
 const SELECTED: &str = "all steps that would run";
 
+/// A repair that the caller may begin. Its plan names no job that the caller may not see.
+struct AllowedRepair {
+    plan: RepairPlan,
+    /// The occurrence of the run's own job.
+    own: Occurrence,
+}
+
 impl EngineGuard {
     /// If the caller may not see the root, the answer has the occurrence of the run's own job.
     pub async fn repair(&self, run: RunId, request: RepairRequest, requester: Requester) -> Outcome<Repaired> {
@@ -22,12 +29,9 @@ impl EngineGuard {
             return engine.repair(plan, requester).await;
         }
 
-        let before = self.occurrence_to_repair(run, &request).await?;
-        let plan = engine.plan_repair(run, request, &requester).await.map_err(|error| self.show_objection(error))?;
-        self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
-        let Repaired { occurrence, flow_id, mut stale, paused, reused, defaulted, old_defaults, undone_by } =
+        let AllowedRepair { plan, own: before } = self.allow_repair(run, request, &requester).await?;
+        let Repaired { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by } =
             engine.repair(plan, requester).await.map_err(|error| self.show_error(error))?;
-        stale.retain(|name| self.sees_name(name));
         let occurrence = match self.show_occurrences(vec![occurrence]).pop() {
             Some(root) => root,
             // The repair has begun, so a failure to read it must not look like a refusal.
@@ -40,11 +44,17 @@ impl EngineGuard {
 
     /// The plan that `repair` would follow now, without its command. Its `root` is the occurrence of the run's own job.
     pub async fn preview_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<RepairPlan> {
-        let root = self.occurrence_to_repair(run, &request).await?;
+        let AllowedRepair { plan, own } = self.allow_repair(run, request, requester).await?;
+        Ok(RepairPlan { root: own, command: None, ..plan })
+    }
+
+    async fn allow_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<AllowedRepair> {
+        let own = self.occurrence_to_repair(run, &request).await?;
         let mut plan = self.engine.get()?.plan_repair(run, request, requester).await.map_err(|error| self.show_objection(error))?;
         self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
         plan.stale.retain(|name| self.sees_name(name));
-        Ok(RepairPlan { root, command: None, ..plan })
+        plan.undone_by.retain(|name| self.sees_name(name));
+        Ok(AllowedRepair { plan, own })
     }
 
     pub async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Outcome<RepeatedTimers> {
