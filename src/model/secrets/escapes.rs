@@ -8,7 +8,7 @@ pub const MASK: &str = "***";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Escaping {
-    /// JSON, and the double quotes of a shell.
+    /// JSON, the bytes of Python, and the double quotes and `$'…'` of a shell.
     Backslash,
     /// URLs and forms.
     Percent,
@@ -79,7 +79,7 @@ impl Escaping {
     fn read(self, text: &[u8]) -> Escape {
         match self {
             Escaping::Backslash => read_backslash(text),
-            Escaping::Percent => read_hex(text, b"%", 2).map_or_else(|other| other, |byte| Escape::Byte(byte as u8, 3)),
+            Escaping::Percent => read_byte(text, b"%", 2, 16),
             Escaping::Quote => read_quote(text),
         }
     }
@@ -97,12 +97,14 @@ fn read_backslash(text: &[u8]) -> Escape {
     let byte = match text.get(1) {
         None => return Escape::Cut,
         Some(b'u') => return read_unicode(text).unwrap_or_else(|other| other),
+        Some(b'x') => return read_byte(text, br"\x", 2, 16),
+        Some(b'0'..=b'3') => return read_byte(text, br"\", 3, 8),
         Some(b'b') => 0x08,
         Some(b'f') => 0x0c,
         Some(b'n') => b'\n',
         Some(b'r') => b'\r',
         Some(b't') => b'\t',
-        Some(same @ (b'\\' | b'/' | b'"' | b'\'' | b'$' | b'`')) => *same,
+        Some(same) if same.is_ascii_punctuation() || *same == b' ' => *same,
         Some(_) => return Escape::None,
     };
     Escape::Byte(byte, 2)
@@ -110,25 +112,32 @@ fn read_backslash(text: &[u8]) -> Escape {
 
 /// `\uXXXX`, or two of them for a character beyond 16 bits.
 fn read_unicode(text: &[u8]) -> Result<Escape, Escape> {
-    let first = read_hex(text, br"\u", 4)?;
+    let first = read_number(text, br"\u", 4, 16)?;
     if let Some(character) = char::from_u32(first.into()) {
         return Ok(Escape::Char(character, 6));
     }
-    let second = read_hex(&text[6..], br"\u", 4)?;
+    let second = read_number(&text[6..], br"\u", 4, 16)?;
     match char::decode_utf16([first, second]).next() {
         Some(Ok(character)) => Ok(Escape::Char(character, 12)),
         _ => Err(Escape::None),
     }
 }
 
-fn read_hex(text: &[u8], prefix: &[u8], digits: usize) -> Result<u16, Escape> {
+fn read_byte(text: &[u8], prefix: &[u8], digits: usize, radix: u16) -> Escape {
+    match read_number(text, prefix, digits, radix) {
+        Ok(byte) => Escape::Byte(byte as u8, prefix.len() + digits),
+        Err(other) => other,
+    }
+}
+
+fn read_number(text: &[u8], prefix: &[u8], digits: usize, radix: u16) -> Result<u16, Escape> {
     let Some(rest) = text.strip_prefix(prefix) else {
         return Err(if prefix.starts_with(text) { Escape::Cut } else { Escape::None });
     };
     let mut number = 0;
     for index in 0..digits {
         let byte = *rest.get(index).ok_or(Escape::Cut)?;
-        number = number << 4 | char::from(byte).to_digit(16).ok_or(Escape::None)? as u16;
+        number = number * radix + char::from(byte).to_digit(radix.into()).ok_or(Escape::None)? as u16;
     }
     Ok(number)
 }

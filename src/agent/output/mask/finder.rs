@@ -48,10 +48,11 @@ struct Filter {
 impl Finder {
     /// None without a text.
     pub fn new(texts: &[Vec<u8>]) -> Option<Finder> {
-        let mut pieces = Vec::from_iter(texts.iter().flat_map(|text| pieces_of(text)));
+        let folded = |piece: &[u8]| Vec::from_iter(piece.iter().copied().map(fold));
+        let mut pieces = Vec::from_iter(texts.iter().flat_map(|text| pieces_of(text)).map(folded));
+        // The automaton would list each duplicate in every state that ends with it.
         pieces.sort_unstable();
         pieces.dedup();
-        let pieces: Vec<Vec<u8>> = pieces.into_iter().map(|piece| piece.iter().copied().map(fold).collect()).collect();
         let filter = Filter::new(&pieces)?;
         // The limits are 2^31 states and words. The secrets of a run are smaller by orders of magnitude.
         let (automaton, start) = build(&pieces).expect("the automaton is within its limits");
@@ -211,5 +212,15 @@ impl Filter {
         // Fibonacci hashing.
         let sample = fold_word(u64::from_le_bytes(word)) & self.sample_mask;
         (sample.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> self.hash_shift) as usize
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_that_differ_only_in_blanks_and_plus_signs_are_one_piece() {
+        assert_eq!(Finder::new(&[b"a+b+c".to_vec(), b"a b+c".to_vec(), b"a+b c".to_vec()]).unwrap().pieces, [b"a b c"]);
     }
 }

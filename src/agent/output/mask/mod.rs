@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - The result does not depend on how the output is cut: a possible beginning of a secret is held back until the next bytes or the end.
-//! - The work for a byte has a limit that no secret can raise. The output is searched once as it is, and once for each kind of escape in it.
+//! - The work for a byte has a limit that no secret can raise. The output is searched as it is, and once for each kind of escape in it.
 //! - Matches that overlap become one `***`.
 //!
 //! Does not find other forms of a secret, such as base64.

@@ -1,4 +1,4 @@
-//! Finds the credentials inside of a secret with a structure: a URL, JSON, or `NAME=value` lines. Pure.
+//! Finds the credentials inside of a secret with a structure: a URL, JSON, or `NAME=value` pairs. Pure.
 
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -38,11 +38,28 @@ fn search(text: &str, nesting_left: u32, parts: &mut Vec<String>) {
         }
     }
     search_lines(text, nesting_left, parts);
+    search_pairs(text, parts);
+}
+
+/// Finds `name=value` within a line, as in a query, the connection string of a database, or the output of `declare -x`.
+fn search_pairs(text: &str, parts: &mut Vec<String>) {
+    for pair in text.split(|character: char| character.is_whitespace() || "?&;".contains(character)) {
+        let Some((name, value)) = pair.split_once('=') else { continue };
+        let value = value.trim_matches(['"', '\'']);
+        if is_worth_hiding(name, value) {
+            parts.push(value.to_owned());
+            parts.push(percent_decode_str(value).decode_utf8_lossy().into_owned());
+        }
+    }
+}
+
+fn is_worth_hiding(name: &str, value: &str) -> bool {
+    // The key file of a service account has the public addresses `auth_uri` and `token_uri`.
+    is_credential(name) && !name.ends_with("_uri") && value.chars().count() >= VALUE_CHARS_MIN
 }
 
 fn take_value(name: &str, value: &str, nesting_left: u32, parts: &mut Vec<String>) {
-    // The key file of a service account has the public addresses `auth_uri` and `token_uri`.
-    if is_credential(name) && !name.ends_with("_uri") && value.chars().count() >= VALUE_CHARS_MIN {
+    if is_worth_hiding(name, value) {
         parts.push(value.to_owned());
     }
     search(value, nesting_left - 1, parts);

@@ -13,8 +13,8 @@ use super::forms;
 
 /// Up to this size of all secrets, building a finder costs less than handing it to another thread.
 const SMALL_BYTES_MAX: usize = 512;
-/// From this size, one finder is built at a time. That limits the memory, and smaller ones don't wait for it.
-const HUGE_BYTES_MIN: usize = 32 * 1024;
+/// From this size, one finder is built at a time. That limits the memory, and a run with one large secret does not wait for it.
+const HUGE_BYTES_MIN: usize = 128 * 1024;
 /// The limits for the secrets that no run uses. Their finders have about 50 times their size.
 const IDLE_BYTES_MAX: usize = 1024 * 1024;
 const IDLE_MAX: Duration = Duration::from_secs(90);

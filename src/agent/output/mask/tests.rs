@@ -111,6 +111,26 @@ fn the_echo_of_dash_is_masked() {
 }
 
 #[test]
+fn the_quotes_of_bash_without_a_locale_and_the_bytes_of_python_are_masked() {
+    for form in [r"p\303\244ss w!rd", r"p\xc3\xa4ss w!rd", r"päss\ w\!rd"] {
+        assert_shown("päss w!rd", &format!("$'{form}'"), "$'***'");
+    }
+}
+
+#[test]
+fn the_credential_in_a_connection_string_is_masked() {
+    for secret in [
+        "jdbc:postgresql://a-long-host-name/shop?user=app&password=correct%2Fhorse&ssl=true",
+        "host=a-long-host-name user=app password=correct/horse",
+        "Server=a-long-host-name;Password=correct/horse;",
+        "//a-long-host-name/:_authToken=correct/horse",
+        "declare -x API_KEY=\"correct/horse\"",
+    ] {
+        assert_shown(secret, "a-long-host-name correct/horse", "a-long-host-name ***");
+    }
+}
+
+#[test]
 fn the_credentials_inside_of_a_secret_are_masked() {
     assert_shown("postgres://app:p%40ss-word@db:5432/shop", "app p@ss-word p%40ss-word db", "app *** *** db");
     assert_shown("redis://:pa/ss@cache", "pa/ss cache", "*** cache");
