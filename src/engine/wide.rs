@@ -16,7 +16,7 @@ const OPEN_RUNS_MAX: u64 = 30_000;
 /// The pace of a top folder. After a rest, it may begin with the runs of `HEAD_START_MS`.
 const RUNS_PER_MS: u64 = 10;
 const HEAD_START_MS: i64 = 2_000;
-/// Even the widest work may fill this part of the limit of unrecorded runs. A busy cluster always has some.
+/// Even the widest work may fill this part of the limit of unrecorded runs. A busy folder always has some.
 const UNRECORDED_PART: u64 = 50;
 
 /// The number of runs that one start of a job makes, without retries.
@@ -44,9 +44,10 @@ impl Width {
         if self.is_wide() { (OPEN_RUNS_MAX / self.0).max(1) } else { u64::MAX }
     }
 
-    /// The wider the work, the earlier it waits. So it leaves the rest of the limit to the fires of other jobs (PROTOCOL B10).
-    pub fn waits_for_database(self, ledger: &Ledger, unrecorded_max: u64) -> bool {
-        self.is_wide() && ledger.unrecorded_len() > unrecorded_max / self.0.min(UNRECORDED_PART)
+    /// The wider the work, the earlier it waits for the rows of its top folder. So it leaves the rest of the limit to the fires of other
+    /// jobs (PROTOCOL B10).
+    pub fn waits_for_database(self, ledger: &Ledger, job: JobId, unrecorded_max: u64) -> bool {
+        self.is_wide() && ledger.unrecorded_beside(job) > unrecorded_max / self.0.min(UNRECORDED_PART)
     }
 }
 
@@ -54,20 +55,29 @@ impl Width {
 #[derive(Default)]
 pub struct FolderTurns {
     booked_until: BTreeMap<Box<str>, i64>,
+    asked_at: i64,
 }
 
 impl FolderTurns {
-    /// The time of the next turn for the job with this name. It may be in the past.
-    pub fn next(&self, job: &str) -> i64 {
-        self.booked_until.get(top_of(job)).map_or(i64::MIN, |until| until - HEAD_START_MS)
-    }
-
-    /// Takes the next turn, and returns its time.
+    /// Takes the next turn for the job with this name, and returns its time.
     pub fn book(&mut self, job: &str, width: Width, now: i64) -> i64 {
+        let turn = self.next(job, now);
         self.booked_until.retain(|_, until| *until > now);
-        let turn = self.next(job).max(now);
         *self.booked_until.entry(top_of(job).into()).or_insert(now) += width.0.div_ceil(RUNS_PER_MS) as i64;
         turn
+    }
+
+    /// Takes a turn only if it has come. Work that is not wide needs none.
+    pub fn take(&mut self, job: &str, width: Width, now: i64) -> bool {
+        !width.is_wide() || self.next(job, now) == now && self.book(job, width, now) == now
+    }
+
+    fn next(&mut self, job: &str, now: i64) -> i64 {
+        // The clock was set back, so the bookings are too far ahead.
+        if now < std::mem::replace(&mut self.asked_at, now) {
+            self.booked_until.clear();
+        }
+        self.booked_until.get(top_of(job)).map_or(now, |until| now.max(until - HEAD_START_MS))
     }
 }
 
@@ -82,5 +92,6 @@ mod tests {
         assert_eq!(booked, [0, 0, 0, 1_000, 2_000, 0]);
         assert_eq!(turns.book("a/x", Width(10_000), 60_000), 60_000);
         assert_eq!(turns.booked_until.len(), 1);
+        assert!(turns.take("a/x", Width(10_000), 0), "after the clock was set back");
     }
 }

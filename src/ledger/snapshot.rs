@@ -15,6 +15,7 @@ use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 
 use super::groups::Round;
+use super::maps::FolderCounts;
 use super::maps::densely;
 use super::messages::NotificationState;
 use super::packed::PackedJob;
@@ -277,6 +278,7 @@ impl Ledger {
             waiting_runs: image.waiting.iter().map(|fire| (fire.id, (fire.job, fire.scheduled_at))).collect(),
             waiting: image.waiting.into_iter().map(|fire| ((fire.job, fire.scheduled_at, fire.id), fire)).collect(),
             sessions: image.sessions.into_iter().map(|session| (session.id, session)).collect(),
+            unrecorded_counts: FolderCounts::of(image.unrecorded.iter().map(|(_, _, run)| &*run.job_name)),
             unrecorded_runs: image.unrecorded.iter().map(|(index, row, run)| (run.id, (*index, *row))).collect(),
             unrecorded: image.unrecorded.into_iter().map(|(index, row, run)| ((index, row), run)).collect(),
             changes_bytes: image.changes.iter().map(|(_, _, change)| change_bytes(change)).sum(),

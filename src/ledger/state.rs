@@ -22,7 +22,7 @@ use super::backfills::PastState;
 use super::calendars::Calendars;
 use super::command::{Lane, Unfit, Written};
 use super::groups::FlowState;
-use super::maps::{SettingKey, Tree};
+use super::maps::{FolderCounts, SettingKey, Tree};
 use super::messages::NotificationState;
 use super::occurrences::WorkState;
 use super::packed::PackedJob;
@@ -82,6 +82,7 @@ pub struct Ledger {
     /// Closed and skipped runs that are not in the database yet, by index and position in the entry.
     pub(super) unrecorded: Tree<(u64, u32), Arc<Run>>,
     pub(super) unrecorded_runs: Tree<RunId, (u64, u32)>,
+    pub(super) unrecorded_counts: FolderCounts,
     /// Changes of jobs that are not in the database yet.
     pub(super) changes: Tree<(u64, u32), Arc<JobRecord>>,
     pub(super) changes_bytes: u64,
@@ -456,6 +457,11 @@ impl Ledger {
     }
     pub fn unrecorded_len(&self) -> u64 {
         self.unrecorded.len() as u64
+    }
+    /// The number of those in the top folder of this job.
+    #[doc(hidden)]
+    pub fn unrecorded_beside(&self, job: JobId) -> u64 {
+        self.packed_job(job).map_or(0, |job| self.unrecorded_counts.beside(job.head().name))
     }
     /// Changes that are not in the database yet, oldest first, with their index.
     pub fn changes(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<JobRecord>)> {

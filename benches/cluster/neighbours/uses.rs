@@ -12,13 +12,14 @@ use super::caller::Caller;
 
 pub type Prepare = fn(&Caller) -> Result<Vec<Request>>;
 
-pub const USES: [(&str, Prepare); 11] = [
+pub const USES: [(&str, Prepare); 12] = [
     ("nothing", |_| Ok(Vec::new())),
     ("10 runs print 15 MB each, with a secret of 64 KiB", masked_output),
     ("1,200 timers of 10,000 shards fail", wide_timers),
     ("1,000 timers of 1,000 steps fail", long_flows),
     ("120 clients start runs of 10,000 shards", wide_manual_runs),
-    ("20 batches of 1,000 timers meet a slow pattern", slow_pattern),
+    ("10 jobs of 10,000 shards fail every second", wide_fires),
+    ("20 batches of 1,000 timers meet a slow pattern, beside 20 readers", slow_pattern),
     ("20 clients preview a slow pattern for 2,000 timers", slow_previews),
     ("20 clients list 2,000 timers of 60 KB", large_lists),
     ("20 clients view a description of 16,384 quotes", nested_description),
@@ -88,7 +89,9 @@ fn wide_timers(admin: &Caller) -> Result<Vec<Request>> {
 fn long_flows(admin: &Caller) -> Result<Vec<Request>> {
     let root = admin.job(json!({"name": "a/root", "command": "exit 1", "overlap": "allow"}))?;
     let step = |number| json!({"name": format!("a/{number}"), "command": "true", "after": ["a/root"]});
-    admin.send("POST", "/jobs/batch", &json!({"jobs": Vec::from_iter((0..1_000).map(step))}))?;
+    for half in [0..500, 500..999] {
+        admin.send("POST", "/jobs/batch", &json!({"jobs": Vec::from_iter(half.map(step))}))?;
+    }
     Ok(vec![Request::once("POST", format!("{root}/timers"), &timers(0..1_000, now(), &json!({})), 200)])
 }
 
@@ -96,10 +99,18 @@ fn wide_manual_runs(admin: &Caller) -> Result<Vec<Request>> {
     Ok(Request::once("POST", format!("{}/run", wide_job(admin)?), &json!({}), 202).repeated(120))
 }
 
+fn wide_fires(_: &Caller) -> Result<Vec<Request>> {
+    let fan_out = json!({"shards": 10_000, "failures_max": 0, "parallel_max": 1});
+    let job = |number| json!({"name": format!("a/{number}"), "command": "exit 1", "schedule": "* * * * * *", "fan_out": fan_out});
+    Ok(vec![Request::once("POST", "/jobs/batch".into(), &json!({"jobs": Vec::from_iter((0..10).map(job))}), 200)])
+}
+
 fn slow_pattern(admin: &Caller) -> Result<Vec<Request>> {
     let job = admin.job(json!({"name": "a/p", "command": "true", "parameters": {"V": {"pattern": SLOW_PATTERN}}}))?;
     let batch = timers(0..1_000, now() + DAY_MS, &json!({"V": "a".repeat(900)}));
-    Ok(vec![Request::once("POST", format!("{job}/timers"), &batch, 200); 20])
+    // Reads that wait behind the checks must not keep the connections of the database.
+    let reads = Request::once("GET", job.clone(), &Value::Null, 200).repeated(20);
+    Ok([vec![Request::once("POST", format!("{job}/timers"), &batch, 200); 20], reads].concat())
 }
 
 /// A job with 2,000 timers, each with a value of this size.

@@ -81,7 +81,7 @@ fn room(inner: &EngineState, ledger: &Ledger, open: &OpenBackfill) -> usize {
         return 0;
     }
     let width = Width::of_flow(ledger, open.progress.job_id);
-    if width.waits_for_database(ledger, inner.settings.unrecorded_max) {
+    if width.waits_for_database(ledger, open.progress.job_id, inner.settings.unrecorded_max) {
         return 0;
     }
     room.min((width.open_max() as usize).saturating_sub(open.open_instants()))

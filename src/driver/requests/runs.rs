@@ -94,7 +94,7 @@ impl EngineHandle {
         let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
         let width =
             if is_flow { Width::of_flow(&self.inner.shared.current(), job) } else { Width::of_job(&self.inner.shared.current(), job) };
-        while width.is_wide() && !self.take_turn(&name, width) {
+        while width.is_wide() && !self.take_turn(job, &name, width) {
             tokio::time::sleep(TURN_LOOK).await;
         }
         let at = self.request_time().await?;
@@ -126,19 +126,13 @@ impl EngineHandle {
     }
 
     /// Whether a wide run may start now. A request books no later turn, because its client may leave.
-    fn take_turn(&self, job: &str, width: Width) -> bool {
+    fn take_turn(&self, job: JobId, name: &str, width: Width) -> bool {
         let EngineState { volatile, shared, settings, clock, .. } = &*self.inner;
         // While the database is down, the wait would have no end.
-        if volatile.database.works() && width.waits_for_database(&shared.current(), settings.unrecorded_max) {
+        if volatile.database.works() && width.waits_for_database(&shared.current(), job, settings.unrecorded_max) {
             return false;
         }
-        let now = clock.boot_ms();
-        let mut turns = volatile.wide_starts.locked();
-        if turns.next(job) > now {
-            return false;
-        }
-        turns.book(job, width, now);
-        true
+        volatile.wide_starts.locked().take(name, width, clock.boot_ms())
     }
 
     pub(super) fn overlay(&self, ledger: &Ledger, run: Run) -> Run {

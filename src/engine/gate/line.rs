@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::placement::Fleet;
+use crate::wide::FolderTurns;
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, OpenRun};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::{Overlap, Reason, RunId, UnixMs};
@@ -21,6 +22,7 @@ pub struct Gate {
     runs: BTreeMap<RunId, Waited>,
     /// The time for which the last plan holds.
     planned: Option<Range<UnixMs>>,
+    fan_outs: FolderTurns,
 }
 
 impl Gate {
@@ -61,7 +63,7 @@ impl Gate {
         let mut line: Vec<_> = self.runs.iter_mut().filter_map(|(id, waited)| Some((ledger.open_run(*id)?, waited))).collect();
         line.sort_by_cached_key(|(run, _)| rank(ledger, run));
 
-        let mut pass = Pass::new(ledger, now, leader, fleet, coming);
+        let mut pass = Pass::new(ledger, now, leader, fleet, coming, &mut self.fan_outs);
         let mut rulings = Vec::new();
         let mut until = now + LOOK_EVERY_MS;
         for (run, waited) in line {

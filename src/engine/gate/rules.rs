@@ -5,6 +5,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::rc::Rc;
 
 use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
+use crate::wide::{FolderTurns, Width};
 use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, TIMERS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -77,6 +78,7 @@ pub struct Pass<'a> {
     leader: Leader,
     fleet: &'a mut Fleet,
     coming: Coming<'a>,
+    fan_outs: &'a mut FolderTurns,
     places: Places<'a>,
     shares: Shares<'a>,
     specs: BTreeMap<JobId, Option<Rc<JobSpec>>>,
@@ -90,13 +92,21 @@ pub struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    pub fn new(ledger: &'a Ledger, now: UnixMs, leader: Leader, fleet: &'a mut Fleet, coming: Coming<'a>) -> Pass<'a> {
+    pub fn new(
+        ledger: &'a Ledger,
+        now: UnixMs,
+        leader: Leader,
+        fleet: &'a mut Fleet,
+        coming: Coming<'a>,
+        fan_outs: &'a mut FolderTurns,
+    ) -> Pass<'a> {
         Pass {
             ledger,
             now,
             leader,
             fleet,
             coming,
+            fan_outs,
             places: Places::default(),
             shares: Shares::default(),
             specs: BTreeMap::new(),
@@ -112,7 +122,7 @@ impl<'a> Pass<'a> {
         waited.begin_look(self.now);
         match self.check(run, waited) {
             Break(objection) => objection,
-            Continue((demand, supply)) if self.ledger.fan_out_of(run).is_some() => self.spread(run, &demand.spec, supply),
+            Continue((demand, supply)) if self.ledger.fan_out_of(run).is_some() => self.spread(run, waited, &demand.spec, supply),
             Continue((demand, _)) => self.admit(run, &demand).map_or_else(|| self.keep_place(run, &demand), Ruling::Admit),
         }
     }
@@ -278,7 +288,7 @@ impl<'a> Pass<'a> {
 
     // ---- runs that have passed
 
-    fn spread(&self, run: &OpenRun, spec: &JobSpec, supply: Supply) -> Ruling {
+    fn spread(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec, supply: Supply) -> Ruling {
         let is_backfill = self.ledger.backfill_of(run.id).is_some();
         let earlier = self.ledger.fan_outs_of(run.job).count();
         if earlier > spec.queue_max as usize {
@@ -290,6 +300,9 @@ impl<'a> Pass<'a> {
             };
         }
         let Supply::Workers { slots } = supply else { return Ruling::Wait };
+        if !self.fan_outs.take(&spec.name, Width::of_job(self.ledger, run.job), self.now.0) {
+            return self.wait_for_turn(run, waited, spec);
+        }
         let runs_max = self.ledger.run_limits(run.job).map(|(_, max)| max).min();
         let slots = runs_max.map_or(slots, |max| slots.min(max));
         let may_wait = earlier > 0 || !spec.locks.is_empty() || is_backfill || runs_max.is_some();
@@ -407,6 +420,15 @@ impl<'a> Pass<'a> {
             waited.excuse();
         }
         self.wait_within_limits(run, waited, Reason::Lock)
+    }
+
+    /// Only a schedule can add fan-outs to this line for ever. All others were paced before.
+    fn wait_for_turn(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec) -> Ruling {
+        waited.excuse();
+        if run.trigger == Trigger::Schedule && self.is_one_too_many(run, spec.queue_max.max(1)) {
+            return Ruling::Skip(Reason::QueueFull, "`queue_max` runs of the job were already waiting for their turn to fan out".into());
+        }
+        Ruling::Wait
     }
 
     /// Applies `wait_max_s` and `queue_max`.

@@ -154,7 +154,6 @@ impl Releases {
     pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, runs_max: usize) -> Option<Command> {
         // The clock was set back, so the next looks are too far ahead.
         if now < std::mem::replace(&mut self.planned_at, now) {
-            self.turns = FolderTurns::default();
             self.paces.values_mut().for_each(|pace| pace.turn = None);
             ledger.timers().jobs().for_each(|job| self.look_at_job(ledger, job));
         }
@@ -184,7 +183,7 @@ impl Releases {
         let mut due = timers.waiting_times(id).take(room as usize).take_while(|at| *at <= up_to).peekable();
         let Some(job) = due.peek().and_then(|_| ledger.job(id)) else { return Vec::new() };
         let width = Width::of_flow(ledger, id);
-        if width.waits_for_database(ledger, self.unrecorded_max) {
+        if width.waits_for_database(ledger, id, self.unrecorded_max) {
             return Vec::new();
         }
         let slots = fleet.takers(&job.spec, |health| health.level >= TIMERS).map(|health| u64::from(health.session.slots)).sum();

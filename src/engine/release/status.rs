@@ -58,7 +58,7 @@ impl TimerQueue {
         let first = queued().next();
         let due = state.due_len(job, now) + queued().filter(|run| run.scheduled_at <= now).count() as u64;
         let is_full =
-            || ledger.unrecorded_len() >= unrecorded_max || Width::of_flow(ledger, job).waits_for_database(ledger, unrecorded_max);
+            || ledger.unrecorded_len() >= unrecorded_max || Width::of_flow(ledger, job).waits_for_database(ledger, job, unrecorded_max);
         let wait = match (ledger.timer_hold(job, now), first) {
             (Some(TimerHold::Restore), _) => TimerWait::Hold,
             (Some(TimerHold::Pause), _) => TimerWait::Paused,

@@ -236,9 +236,10 @@ impl Ledger {
     fn leave_row(&mut self, turn: &mut Turn, row: Run) -> Arc<Run> {
         let row = Arc::new(row);
         let place = turn.place();
-        if let Some(older) = self.unrecorded_runs.insert(row.id, place) {
-            self.unrecorded.remove(&older);
+        if let Some(older) = self.unrecorded_runs.insert(row.id, place).and_then(|older| self.unrecorded.remove(&older)) {
+            self.unrecorded_counts.remove(&older.job_name);
         }
+        self.unrecorded_counts.add(&row.job_name);
         self.unrecorded.insert(place, row.clone());
         row
     }
@@ -269,6 +270,7 @@ impl Ledger {
                         self.unrecorded.remove(place);
                         self.unrecorded_runs.remove(&run.id);
                     }
+                    self.unrecorded_counts.remove(&run.job_name);
                     self.parameters.remove(&run.id);
                     self.flows.seats.remove(&run.id);
                     self.past.members.remove(&run.id);

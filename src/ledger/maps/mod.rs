@@ -1,6 +1,7 @@
 //! Helpers for the maps of the ledger: they save time and memory, and change no result. `tree` is a map of our own.
-//! `shares` counts what each top folder uses of a limit.
+//! `shares` counts what each top folder uses of a limit, and `counts` counts without one.
 
+mod counts;
 mod shares;
 mod tree;
 
@@ -10,6 +11,7 @@ use std::ops::RangeBounds;
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdSet;
 
+pub(super) use counts::FolderCounts;
 pub use shares::Shares;
 pub(super) use tree::Tree;
 

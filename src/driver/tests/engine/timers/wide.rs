@@ -71,3 +71,31 @@ fn the_wide_jobs_of_a_folder_take_turns_and_other_folders_do_not_wait() {
     world.run_to(DAY + 15_000);
     assert_eq!(released(&world), [2; 6]);
 }
+
+#[test]
+fn the_rows_of_one_folder_hold_back_no_wide_timer_of_another() {
+    let mut world = world();
+    world.set_unrecorded_max(5_000);
+    world.records_automatically = false;
+    let [own, other] = ["a/wide", "b/wide"].map(|name| fan_out(&mut world, name, 200, BAD));
+    edit(&mut world, own, [set("first", 1_000), set("held", 60_000)]);
+    edit(&mut world, other, [set("free", 60_000)]);
+    world.run_to(DAY + 120_000);
+    assert_eq!([own, other].map(|job| world.ledger.unrecorded_beside(job)), [201, 201]);
+    assert_eq!(world.ledger.timers().due_len(own, world.now), 1);
+}
+
+#[test]
+fn wide_fires_of_a_schedule_take_turns_too_and_none_is_missed() {
+    let mut world = world();
+    let slow = Habit { lasts_ms: HOUR_MS, succeeds: false };
+    let jobs = ["a/1", "a/2", "a/3", "a/4", "a/5", "a/6", "b/1"].map(|name| {
+        let fan_out = json!({"shards": 10_000, "parallel_max": 1});
+        add(&mut world, json!({"name": name, "schedule": "1 * * * *", "start_deadline_s": 1, "fan_out": fan_out}), slow)
+    });
+    let spread = |world: &World| jobs.map(|job| world.ledger.fan_outs_of(job).count());
+    world.run_to(DAY + 60_000);
+    assert!(spread(&world)[..6].iter().sum::<usize>() <= 4 && spread(&world)[6] == 1, "{:?}", spread(&world));
+    world.run_to(DAY + 70_000);
+    assert_eq!(spread(&world), [1; 7]);
+}
