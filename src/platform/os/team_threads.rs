@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::task::{Context, Wake, Waker};
 
 use futures::FutureExt;
@@ -30,6 +30,7 @@ pub struct TeamThreads {
     runtime: Handle,
     queue: Mutex<Queue>,
     searches: Arc<Semaphore>,
+    database: OnceLock<Arc<Semaphore>>,
 }
 
 #[derive(Default)]
@@ -42,7 +43,12 @@ struct Queue {
 impl TeamThreads {
     /// Must be called in a runtime.
     pub fn new() -> Arc<TeamThreads> {
-        Arc::new(TeamThreads { runtime: Handle::current(), queue: Mutex::default(), searches: Arc::new(Semaphore::new(1)) })
+        Arc::new(TeamThreads {
+            runtime: Handle::current(),
+            queue: Mutex::default(),
+            searches: Arc::new(Semaphore::new(1)),
+            database: OnceLock::new(),
+        })
     }
 
     /// Does the work on these threads. Dropping the result drops the work, and a panic of the work is one of the caller.
@@ -93,6 +99,12 @@ impl TeamThreads {
 /// On a thread of a team: its one turn for a search of the whole ledger.
 pub fn turn_for_searches() -> Option<Arc<Semaphore>> {
     CURRENT.with_borrow(|team| team.as_ref().map(|team| team.searches.clone()))
+}
+
+/// On a thread of a team: its own places at the database, of which it has `count`. A request keeps its place while it waits for a thread,
+/// so a busy team must not have all.
+pub fn places_at_database(count: usize) -> Option<Arc<Semaphore>> {
+    CURRENT.with_borrow(|team| Some(team.as_ref()?.database.get_or_init(|| Arc::new(Semaphore::new(count))).clone()))
 }
 
 /// Like `tokio::spawn`, but the work stays on the threads of the current team.

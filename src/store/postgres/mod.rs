@@ -45,6 +45,7 @@ pub use self::connection::config::{POOL_MAX_DEFAULT, PostgresConfig};
 use self::connection::connect::{self, Session};
 use self::connection::error::{Fault, Outcome};
 use self::connection::hosts::Connector;
+use self::connection::places::Places;
 use self::sql::sql;
 
 use chrono_flow_model::{
@@ -63,16 +64,13 @@ const CALL_MS_MAX: u64 = 7_000;
 const BULK_MS_MAX: u64 = 20_000;
 /// How often a transaction is retried after a conflict, and the pause before that.
 const TRIES_MAX: u32 = 5;
-/// Requests leave this many connections of the pool to the engine.
-const FOR_ENGINE: usize = 2;
 const AGAIN_WAIT_MS: u64 = 20;
 
 /// A PostgreSQL database. Dropping it closes the connections.
 pub struct PostgresStore {
     connector: Arc<Connector>,
     pool: Pool,
-    /// The connections that requests may use at once.
-    for_requests: Arc<tokio::sync::Semaphore>,
+    for_requests: Places,
     /// The cluster that the database must belong to.
     expected: OnceLock<ClusterId>,
     /// Whether the schema and the cluster of the database were checked. Reset after each failure, because the database may have been
@@ -114,7 +112,7 @@ impl PostgresStore {
         Ok(PostgresStore {
             connector,
             pool,
-            for_requests: Arc::new(tokio::sync::Semaphore::new(settings.pool_max.saturating_sub(FOR_ENGINE).max(1))),
+            for_requests: Places::new(settings.pool_max),
             expected: OnceLock::new(),
             is_checked: AtomicBool::new(false),
             checking: Mutex::new(()),

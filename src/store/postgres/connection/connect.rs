@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use deadpool_postgres::{Connect, Manager, ManagerConfig, Object, Pool, PoolError, RecyclingMethod, Runtime};
 use futures::future::BoxFuture;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 
 use chrono_flow_platform::os::threads::{is_for_requests, off_requests};
@@ -16,6 +15,7 @@ use tokio_postgres::{Client, Config, Row};
 use super::error::{Fault, Outcome};
 use super::hosts::Connector;
 pub use super::login::Connection;
+use super::places::{Place, Places};
 use super::statement::{Values, query};
 use crate::{Result, StoreError};
 
@@ -70,7 +70,7 @@ pub struct Session {
     object: Option<Object>,
     is_in_transaction: bool,
     /// The place of a request among those that may use the pool.
-    place: Option<OwnedSemaphorePermit>,
+    place: Option<Place>,
 }
 
 impl Session {
@@ -85,12 +85,12 @@ impl Session {
     }
 
     /// Like `of`, but a request first needs one of these places. So readers leave connections to the engine.
-    pub(crate) async fn in_turn(pool: &Pool, places: &Arc<Semaphore>) -> Outcome<Session> {
+    pub(crate) async fn in_turn(pool: &Pool, places: &Places) -> Outcome<Session> {
         if !is_for_requests() {
             return Session::of(pool).await;
         }
-        let place = tokio::time::timeout(Duration::from_millis(POOL_WAIT_MS_MAX), places.clone().acquire_owned()).await;
-        let place = place.ok().and_then(std::result::Result::ok).ok_or_else(all_busy)?;
+        let place = tokio::time::timeout(Duration::from_millis(POOL_WAIT_MS_MAX), places.take()).await;
+        let place = place.ok().flatten().ok_or_else(all_busy)?;
         let mut session = Session::of(pool).await?;
         session.place = Some(place);
         Ok(session)

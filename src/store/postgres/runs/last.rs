@@ -12,6 +12,9 @@ use chrono_flow_platform::os::lock::Locked;
 /// The longest wait for the end of the previous query.
 const TURN_WAIT: Duration = Duration::from_millis(50);
 
+/// The longest wait for the query of another caller. That may belong to a team whose threads are busy.
+const ANSWER_WAIT: Duration = Duration::from_millis(200);
+
 const GATHERED_MAX: usize = 200;
 
 type Answer = Result<Vec<Run>>;
@@ -32,17 +35,17 @@ impl LastRuns {
         self.waiting.locked().push((job, caller));
         let answer = tokio::select! {
             biased;
-            answer = &mut answer => answer,
+            answer = &mut answer => Ok(answer),
             turn = tokio::time::timeout(TURN_WAIT, self.turn.acquire()) => {
                 self.gather().await;
                 self.answer_all(&query).await;
                 drop(turn);
-                answer.await
+                tokio::time::timeout(ANSWER_WAIT, answer).await
             }
         };
         match answer {
-            Ok(answer) => answer,
-            Err(_) => query(vec![job]).await, // The caller that asked for all has given up.
+            Ok(Ok(answer)) => answer,
+            _ => query(vec![job]).await, // The caller that asked for all has given up, or is slow.
         }
     }
 
@@ -86,5 +89,17 @@ mod tests {
         assert!(answers.into_iter().flat_map(Result::unwrap).map(|run| run.job_id.0).eq(0..9));
         assert_eq!(last.of(JobId(3), query).await.unwrap().len(), 1);
         assert_eq!(*asked.locked(), [9, 1]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_that_stands_still_holds_up_no_other() {
+        let last = LastRuns::new();
+        let others_query = |_| async { Ok(Vec::new()) };
+        let stuck = last.of(JobId(1), |_| std::future::pending());
+        tokio::select! {
+            biased;
+            _ = stuck => unreachable!("its query has no end"),
+            answer = tokio::time::timeout(Duration::from_secs(1), last.of(JobId(2), others_query)) => assert!(answer.is_ok()),
+        }
     }
 }
