@@ -81,6 +81,8 @@ pub struct Read {
 pub struct Scan {
     top: RunCursor,
     limit: usize,
+    /// The limit falls when the runs fill a page by their bytes.
+    ends_at_bytes: bool,
     found: Vec<Run>,
     /// The lists that have not ended. The first one lags most.
     reads: BinaryHeap<Read>,
@@ -92,7 +94,12 @@ impl Scan {
         let (top, limit) = (RunCursor::top(filter.until, after), limit.max(1));
         let rows = limit.div_ceil(lists.len().max(1)).clamp(limit.min(READ_ROWS_MIN), FIRST_READ_ROWS_MAX) + 1;
         let reads = lists.iter().map(|job| Read { after: top, job: *job, rows }).collect();
-        Scan { top, limit, found: Vec::new(), reads, rows_read: 0 }
+        Scan { top, limit, ends_at_bytes: true, found: Vec::new(), reads, rows_read: 0 }
+    }
+
+    /// For runs that are in memory anyway.
+    pub fn of_any_size(self) -> Scan {
+        Scan { ends_at_bytes: false, ..self }
     }
 
     pub fn rows_read(&self) -> usize {
@@ -123,7 +130,9 @@ impl Scan {
         }
         self.found.extend(runs.into_iter().filter(is_wanted));
         self.found.sort_by_key(|run| Reverse(RunCursor::of(run)));
-        self.limit = self.limit.min(rows_of_page(&self.found).unwrap_or(usize::MAX));
+        if self.ends_at_bytes {
+            self.limit = self.limit.min(rows_of_page(&self.found).unwrap_or(usize::MAX));
+        }
         // One more run shows that there is a next page.
         self.found.truncate(self.limit + 1);
     }

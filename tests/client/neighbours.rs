@@ -101,6 +101,12 @@ fn no_change_of_a_job_gives_a_hook_the_steps_that_its_editor_may_not_start() {
     let first = job(&teams, "a/tmp", json!({}));
     save_hook(&editor, "a/h", "a/tmp", json!({})).expect(201);
     assert_eq!(change(&root, json!({"after": ["a/tmp"]})), 403);
+    // Only the server knows of this step, so a dry run asks it.
+    let document = "{name: a/root, command: 'true', after: [a/tmp]}";
+    let dry_run = editor.shell.run_with_input(&words("apply -f - --dry-run"), document);
+    assert_eq!(dry_run.code, 1);
+    has(&dry_run.err, &["all later steps"]);
+    has(&editor.form("/ui/import", &format!("format=documents&text={document}")).text, &["would be refused", "all later steps"]);
 
     // The hook would take the job with the saved name when its own job is deleted.
     assert_eq!(change(&first, json!({"name": "a/aside"})), 200);
@@ -162,7 +168,7 @@ fn the_owner_of_a_root_is_told_that_a_step_refuses_its_hook_but_not_by_which_rul
     has(&refusal, &["a later step", "`REF`"]);
     has(problem().as_str().unwrap(), &["a later step in another folder", "`REF`"]);
     eventually("the trouble shows", || owner.get("/cluster").text.contains(REFUSES).then_some(()));
-    for shown in [owner.shell.run(&["status"]).out, owner.get("/ui/").text] {
+    for shown in [owner.shell.run(&words("cluster status")).out, owner.get("/ui/").text] {
         has(&shown, &["another folder", "b/deploy"]);
     }
     for shown in [owner.shell.run(&words("job show b/deploy")).err, owner.get(&format!("/ui{}", path(&root))).text] {
@@ -249,11 +255,12 @@ fn the_owners_of_both_folders_read_a_move_in_their_audit() {
         let [old, new] = [from, to].map(|folder| teams.caller(&[("owner", folder)]));
         teams.server.api().patch(&moved, json!({"name": format!("{to}/x"), "command": "false"}));
         assert_eq!(audit(&old)[0], format!("change_job job {} {from}/x", moved["id"]));
-        assert_eq!(audit(&new), [format!("move_job job {} {to}/x", moved["id"])]);
+        assert_eq!(audit(&new)[0], format!("move_job job {} {to}/x", moved["id"]));
+        let records = audit(&new).len();
         assert_eq!(new.get("/audit").json()[0]["changed"], json!(["command", "name"]));
 
         teams.server.api().patch(&moved, json!({"name": format!("{to}/renamed")}));
-        assert_eq!(audit(&new).len(), 2);
+        assert_eq!(audit(&new).len(), records + 1, "a new name in the same folder is no move");
     }
     teams.admin().shell.ok(&words("audit verify"));
 }

@@ -272,7 +272,7 @@ fn a_very_short_value_is_a_warning_for_the_one_who_sets_it() {
         let texts = [
             admin.send("PUT", "/secrets/a/env", json!({"value": value})).text,
             admin.shell.run_with_input(&["secret", "set", "a/env"], value).err,
-            admin.get(saved.header("location").unwrap()).text,
+            saved.text,
         ];
         assert_eq!(texts.map(|text| text.contains("[short_secret]")), [is_short; 3], "{value}");
         assert!(!admin.get("/ui/secrets?saved=a/env").text.contains("[short_secret]"));
@@ -297,7 +297,7 @@ fn an_admins_target_can_use_a_secret_that_no_job_gets_and_is_warned_of_others() 
         let url = json!({"secret": path});
         let saved = admin.form("/ui/targets", &format!("name=t&kind=slack&folders=a&url={url}"));
         let texts = [
-            admin.get(saved.header("location").unwrap()).text,
+            saved.text,
             admin.shell.run(&["target", "set", "t", "kind=slack", "folders=a", &format!("url={url}")]).err,
             admin.send("PUT", "/targets/t", target(path)).text,
         ];

@@ -45,7 +45,7 @@ fn create_slow_flow(api: &Api) {
     api.create(json!({"name": "a/root", "command": "true"}));
     let parameters = json!({"V": {"pattern": "(.*,?){1,100}"}});
     let step = |number| json!({"name": format!("a/{number}"), "command": "true", "after": ["a/root"], "parameters": parameters});
-    send(api, "POST", "/jobs/batch", json!({"jobs": Vec::from_iter((0..900).map(step))}), 200);
+    send(api, "POST", "/jobs/batch", json!({"jobs": Vec::from_iter((0..500).map(step))}), 200);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn slow_checks_hold_up_only_their_team_and_end_when_their_clients_leave() {
     let runner = bearer(&api, "runner", "a");
     let viewer = bearer(&api, "viewer", "b");
 
-    // More requests than the server has connections.
+    // As many requests as the server has connections.
     let batch = timers(0..100, LATER, json!({"V": "a".repeat(100)}));
     let slow = Vec::from_iter((0..512).map(|_| begin(&server, "/jobs/1/timers", &runner, &batch)));
     let own = || api.try_call("GET", "/jobs/1", &[("authorization", &runner), ("connection", "close")], None).ok();

@@ -25,6 +25,7 @@ use chrono_flow_platform::os::compat::Old;
 
 use super::existing::{add_effects, compare, default_time_zone, look_up, policies, rehearsal, rights, sees_secrets};
 use super::files;
+use super::foresee::Foreseen;
 use super::send::{self, Hear};
 use super::summary::Summary;
 use super::{timers, twins};
@@ -49,8 +50,10 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     warnings.splice(..0, broken_targets(api, &plan.steps));
     let policies = policies(api, &plan.steps);
     warnings.extend(review::warnings::under_policies(&plan.steps, &policies));
+    let mut foreseen = if command.dry_run || command.all_or_nothing { Foreseen::ask(api, &plan.steps) } else { Foreseen::default() };
+    // The responses to real changes have these warnings.
     if command.dry_run {
-        warnings.splice(..0, send::foreseen_warnings(api, &plan.steps));
+        warnings.splice(..0, std::mem::take(&mut foreseen.warnings));
     }
     add_effects(api, &mut plan, screen.now);
     let refusals = timers::losses(api, &mut plan, command.force)?;
@@ -71,7 +74,8 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
         carry_out(screen, &mut plan, &mut rehearsed, |steps, hear| {
             for (index, step) in steps.iter().enumerate() {
                 let refusal = step.known_job().and_then(|(job, _)| refusals.get(&job).cloned());
-                hear(index, rehearsal.take(step).map_err(Failure::Failed).and(refusal.map_or(Ok(0), Err)));
+                let rehearsed = rehearsal.take(step).map_err(Failure::Failed).and_then(|()| foreseen.check(step));
+                hear(index, rehearsed.and(refusal.map_or(Ok(0), Err)));
             }
         });
         if command.all_or_nothing && rehearsed.failed > 0 {

@@ -3,7 +3,7 @@
 //! - `command`, `check` and `export` are the commands.
 //! - `files` reads the documents, and `existing` the objects on the server. `send` sends the steps.
 //! - `summary` counts the results, and `report` limits the messages. `timers` finds the steps that need `--force`.
-//! - `twins` finds the new jobs that would run beside an old copy.
+//! - `twins` finds the new jobs that would run beside an old copy. `foresee` asks the server before a dry run.
 //!
 //! Objects are deleted only if every file was read, and every document was valid and applied. Otherwise, an object could be deleted because
 //! its document is invalid.
@@ -13,6 +13,7 @@ mod command;
 mod existing;
 mod export;
 mod files;
+mod foresee;
 mod report;
 mod send;
 mod summary;

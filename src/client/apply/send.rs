@@ -16,15 +16,14 @@ use chrono_flow_api::documents::kinds::CALENDAR;
 use chrono_flow_api::documents::plan::{Action, Step};
 use chrono_flow_api::views::calendars::CalendarChanged;
 use chrono_flow_api::views::fields::field;
-use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, BatchWarnings, NewJobs};
+use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
 use chrono_flow_api::views::jobs::{Deleted, FolderChanged};
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary};
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_api::views::warnings::Warnings;
 use chrono_flow_model::hooks::HookInfo;
-use chrono_flow_model::input::tree::Place;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
-use chrono_flow_model::{Code, JobSpec, Warning, secrets};
+use chrono_flow_model::{Code, Warning};
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;
@@ -69,29 +68,8 @@ pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
     many::each(api, &steps[done..], send, |index, outcome| hear(done + index, outcome));
 }
 
-/// The warnings that the server would add to these steps. It tells none if it is older, or if the caller may only read.
-pub fn foreseen_warnings(api: &Api, steps: &[Step]) -> Vec<(Place, Warning)> {
-    let matters = |job: JobSpec| job.container.is_some() || !secrets::named_by(&job).is_empty();
-    let steps = Vec::from_iter(steps.iter().filter(|step| step.changes_parameters_or_times() || step.job().is_some_and(matters)));
-    let mut rest = &steps[..];
-    let mut found = Vec::new();
-    while !rest.is_empty() {
-        let jobs = next_batch(rest);
-        // A job that is too large for a batch is passed over.
-        let (asked, later) = rest.split_at(jobs.len().max(1));
-        let ask = Ask::send("POST", "/jobs/check", Some(json!(NewJobs { jobs }))).repeatable();
-        let Ok(BatchWarnings { results, .. }) = api.call(&ask).and_then(|answer| answer.read()) else { break };
-        for (step, warnings) in asked.iter().zip(results) {
-            let named = |it: Warning| Warning { text: format!("job `{}`: {}", step.name, it.text), ..it };
-            found.extend(warnings.details.into_iter().filter_map(|it| Some((step.place.clone()?, named(it)))));
-        }
-        rest = later;
-    }
-    found
-}
-
 /// The first jobs, as many as fit into one request.
-fn next_batch(steps: &[&Step]) -> Vec<Map<String, Value>> {
+pub(super) fn next_batch(steps: &[&Step]) -> Vec<Map<String, Value>> {
     let mut bytes = 0;
     let jobs = steps.iter().take(BATCH_JOBS_MAX).map(|step| step.named_fields());
     jobs.take_while(|job| {

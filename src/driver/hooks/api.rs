@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use uuid::Uuid;
 
+use crate::state::binding::{self, NO_KEY};
 use crate::state::peers::secret_keys;
 use crate::state::shared::{EngineHandle, EngineState};
 use crate::step_rules::refusals::{self, Source};
@@ -14,8 +15,6 @@ use chrono_flow_model::hooks::{Call, CallCount, Hook, HookAnswer, HookInfo, Refu
 use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::settings::{HOOK, HOOK_KEY, STEP_REFUSAL};
 use chrono_flow_model::{AuditObject, JobId, Misfit};
-
-use super::binding::{self, NO_KEY};
 
 /// In each top folder, so that no team uses up the room of another.
 const HOOKS_MAX: usize = 500;

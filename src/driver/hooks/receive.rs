@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::state::binding::{NO_KEY, job_to_start};
 use crate::state::peers::secret_keys;
 use crate::state::shared::EngineState;
 use crate::step_rules::refusals::Source;
@@ -12,8 +13,6 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::hooks::{Call, CallResult, HookAnswer, Refused, Selection, StoredHook, Verified, is_in_folder_of, key_path};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
 use chrono_flow_model::{JobId, RunId, Values};
-
-use super::binding::{NO_KEY, job_to_start};
 
 /// A verified call waits this long for a leader. GitHub waits 10 seconds, and never tries again by itself.
 const LEADER_PATIENCE: Duration = Duration::from_secs(5);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::hooks::binding;
+use crate::state::binding;
 use crate::state::shared::EngineState;
 use crate::step_rules::refusals;
 use chrono_flow_engine::query::troubles::{trouble, unmatched};

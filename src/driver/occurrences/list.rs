@@ -30,6 +30,8 @@ const READ_RUNS_MAX: usize = 2_000;
 pub(super) const IDLE_PAGES_MAX: usize = 50;
 /// Up to this many jobs of a folder are read by their own lists.
 const LISTS_MAX: usize = 64;
+/// About the size of one step of an occurrence in JSON, without its name.
+const STEP_BYTES: usize = 150;
 const FAILED: [RunState; 3] = [RunState::Failed, RunState::TimedOut, RunState::Lost];
 
 /// The runs that a list goes through.
@@ -110,7 +112,7 @@ impl Reader<'_> {
                     } else if occurrences.len() >= limit || bytes >= PAGE_BYTES_MAX {
                         break 'page Some(OccurrenceCursor { run: if shown == 0 { above(run) } else { run }, shown: shown as u32 });
                     }
-                    bytes += size::of_occurrence(&occurrence);
+                    bytes += size_of_occurrence(&occurrence);
                     occurrences.extend(self.without_repaired(occurrence, root).await?.filter(|it| Some(it.due_at) >= query.since));
                 }
             }
@@ -328,6 +330,11 @@ impl Reader<'_> {
         }
         Ok(jobs.iter().filter_map(|job| Some(last.remove(job)?.1)).collect())
     }
+}
+
+fn size_of_occurrence(occurrence: &Occurrence) -> usize {
+    let steps: usize = occurrence.steps.iter().map(|step| STEP_BYTES + step.job_name.len()).sum();
+    size::of_values(&occurrence.parameters) + steps
 }
 
 /// The last `count` items of each job. `sorted` has those of a job next to each other.

@@ -4,8 +4,9 @@
 //! - `machine`: the ledger behind consensus. `queue`: commands on their way to it. `members`, `peers`: the other controllers.
 //! - `quorum` confirms the leader for many heartbeats at once. `pace` lets the background tasks sleep.
 //! - `outputs`: output that the database does not have yet. `job_health`, `traces`: measurements of ended runs.
-//! - `parameters` checks the values of a manual run.
+//! - `parameters` checks the values of a manual run. `binding` finds the job of a hook, and its problems.
 
+pub(super) mod binding;
 pub(super) mod job_health;
 pub(super) mod machine;
 pub(super) mod members;

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::hooks::binding;
+use crate::state::binding;
 use crate::state::parameters::Rules;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::{FlowError, Requester};
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::flows::step_refusal::StepRefusal;
 use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::jobs::step_refusal::StepRefusal;
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::{HOOK, STEP_REFUSAL};
 use chrono_flow_model::trouble::some_names;

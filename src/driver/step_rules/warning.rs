@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::hooks::binding;
+use crate::state::binding;
 use crate::state::parameters::{brings_nothing, parents_after_edit, parents_in};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::split;

@@ -9,6 +9,8 @@ use tokio::time::sleep_until;
 
 use chrono_flow_platform::os::lock::Locked;
 
+use super::teams::TeamName;
+
 pub struct Activity {
     state: Mutex<State>,
 }
@@ -23,11 +25,13 @@ struct State {
     pieces: u64,
     /// Since when the server waits for the client. None while the server is working.
     waits_since: Option<Instant>,
+    /// The team of the last response.
+    team: Option<TeamName>,
 }
 
 impl Default for Activity {
     fn default() -> Activity {
-        let state = State { under_way: 0, arriving: 0, untaken: BTreeSet::new(), pieces: 0, waits_since: Some(Instant::now()) };
+        let state = State { under_way: 0, arriving: 0, untaken: BTreeSet::new(), pieces: 0, waits_since: Some(Instant::now()), team: None };
         Activity { state: Mutex::new(state) }
     }
 }
@@ -43,6 +47,14 @@ impl Activity {
     pub fn await_body(self: &Arc<Self>) -> Arriving {
         self.change(|state| state.arriving += 1);
         Arriving(self.clone())
+    }
+
+    pub fn answers_to(&self, team: TeamName) {
+        self.lock().team = Some(team);
+    }
+
+    pub fn is_of(&self, team: &TeamName) -> bool {
+        self.lock().team.as_ref() == Some(team)
     }
 
     /// A part of a response is being sent.

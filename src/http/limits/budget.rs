@@ -32,6 +32,11 @@ impl Budget {
         Budget { of_team: Arc::new(Semaphore::new(self.bytes_of_team)), ..self.clone() }
     }
 
+    /// Whether the team has used up its own limit, so that the memory of other teams would not help it.
+    pub fn is_used_up_by_team(&self) -> bool {
+        self.of_team.available_permits() == 0
+    }
+
     /// An empty share.
     pub fn share(&self) -> Share {
         Share { budget: self.clone(), bytes: 0 }

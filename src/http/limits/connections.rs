@@ -75,9 +75,10 @@ impl Places {
         Some(Place { number, taken: self.taken.clone(), activity, has_to_go })
     }
 
-    /// Closes one connection whose client has not read its response for `limit`, to free memory.
-    pub fn free_memory(&self, limit: Duration) {
-        lock(&self.taken).send_away(|activity| activity.untaken_since().filter(|since| since.elapsed() >= limit));
+    /// Closes one connection whose client has not read its response for `limit`, to free memory: that of one team, or of any.
+    pub fn free_memory(&self, limit: Duration, team: Option<&TeamName>) {
+        let helps = |activity: &Activity| team.is_none_or(|team| activity.is_of(team));
+        lock(&self.taken).send_away(|activity| activity.untaken_since().filter(|since| since.elapsed() >= limit && helps(activity)));
     }
 }
 
@@ -144,10 +145,13 @@ mod tests {
         let places = Places::new(9);
         let (idle, served, deaf) = (places.enter(from(1)).unwrap(), places.enter(from(1)).unwrap(), places.enter(from(2)).unwrap());
         let _under_way = (served.activity.begin(), deaf.activity.begin(), deaf.activity.begin(), deaf.activity.hand_over());
-        places.free_memory(Duration::from_secs(60));
+        places.free_memory(Duration::from_secs(60), None);
         assert!(!deaf.has_to_go.is_cancelled(), "it may just be slow");
-        places.free_memory(Duration::ZERO);
-        places.free_memory(Duration::ZERO);
+        deaf.activity.answers_to(TeamName::Folder("b".into()));
+        places.free_memory(Duration::ZERO, Some(&TeamName::Folder("a".into())));
+        assert!(!deaf.has_to_go.is_cancelled(), "it has none of that team's memory");
+        places.free_memory(Duration::ZERO, Some(&TeamName::Folder("b".into())));
+        places.free_memory(Duration::ZERO, None);
         assert_eq!([&idle, &served, &deaf].map(|place| place.has_to_go.is_cancelled()), [false, false, true]);
     }
 

@@ -1,7 +1,8 @@
 //! Gives each team its own threads and memory for requests, so that a costly request delays only its team.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 
 use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::{Reach, Rights};
@@ -10,11 +11,11 @@ use chrono_flow_platform::os::team_threads::TeamThreads;
 
 use super::budget::Budget;
 
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum TeamName {
-    /// The callers with a role in this top folder.
+    /// The callers whose strongest role is in this top folder.
     Folder(String),
-    /// A caller whose roles are all on everything.
+    /// A caller whose strongest role is on everything.
     Caller(String),
     /// The senders of the hooks of this top folder. They give up soon, so they don't wait behind its other requests.
     Hooks(String),
@@ -23,20 +24,18 @@ pub enum TeamName {
 }
 
 impl TeamName {
-    /// A folder counts before the name, because the owner of a folder can create many tokens.
+    /// Of equal roles, one on a folder counts first, because the owner of a folder can create many tokens.
     pub fn of_caller(name: &str, rights: &Rights) -> TeamName {
-        let mut folders = Vec::new();
+        let mut teams = Vec::new();
         for grant in rights.grants() {
-            match grant.reach() {
-                Reach::Folder(path) => folders.push(path.split_once('/').map_or(path, |(top, _)| top)),
-                Reach::Job(_, job) => folders.push(top_of(job)),
-                Reach::Everything | Reach::Nothing => {}
-            }
+            let team = match grant.reach() {
+                Reach::Folder(path) => TeamName::Folder(path.split_once('/').map_or(path, |(top, _)| top).to_owned()),
+                Reach::Job(_, job) => TeamName::Folder(top_of(job).to_owned()),
+                Reach::Everything | Reach::Nothing => TeamName::Caller(name.to_owned()),
+            };
+            teams.push((Reverse(grant.role), team));
         }
-        match folders.into_iter().min() {
-            Some(folder) => TeamName::Folder(folder.to_owned()),
-            None => TeamName::Caller(name.to_owned()),
-        }
+        teams.into_iter().min().map_or_else(|| TeamName::Caller(name.to_owned()), |(_, team)| team)
     }
 
     pub fn of_hook(name: &str) -> TeamName {
@@ -46,13 +45,14 @@ impl TeamName {
 
 /// Each request holds its team once, until its response is sent.
 pub struct Team {
+    pub name: TeamName,
     pub threads: Arc<TeamThreads>,
     pub bodies: Budget,
     pub answers: Budget,
 }
 
 pub struct Teams {
-    active: Mutex<HashMap<TeamName, Weak<Team>>>,
+    active: Mutex<HashMap<TeamName, Arc<Team>>>,
     bodies: Budget,
     answers: Budget,
 }
@@ -65,23 +65,30 @@ impl Teams {
 
     pub fn enter(&self, name: TeamName) -> Arc<Team> {
         let mut active = self.active.locked();
-        if let Some(team) = active.get(&name).and_then(Weak::upgrade) {
-            return team;
+        if let Some(team) = active.get(&name) {
+            return team.clone();
         }
         if active.len() == active.capacity() {
-            active.retain(|_, team| team.strong_count() > 0);
+            // Work can outlast its request, and must still count for its team.
+            active.retain(|_, team| requests_of(team) > 0 || Arc::strong_count(&team.threads) > 1);
         }
-        let team = Arc::new(Team { threads: TeamThreads::new(), bodies: self.bodies.for_team(), answers: self.answers.for_team() });
-        active.insert(name, Arc::downgrade(&team));
+        let (bodies, answers) = (self.bodies.for_team(), self.answers.for_team());
+        let team = Arc::new(Team { name: name.clone(), threads: TeamThreads::new(), bodies, answers });
+        active.insert(name, team.clone());
         team
     }
 
     /// The team whose requests take more than half of this many connections.
     pub fn crowding(&self, connections: usize) -> Option<TeamName> {
         let active = self.active.locked();
-        let (name, team) = active.iter().max_by_key(|(_, team)| team.strong_count())?;
-        (team.strong_count() > connections / 2).then(|| name.clone())
+        let (name, team) = active.iter().max_by_key(|(_, team)| requests_of(team))?;
+        (requests_of(team) > connections / 2).then(|| name.clone())
     }
+}
+
+/// One reference is that of `Teams`.
+fn requests_of(team: &Arc<Team>) -> usize {
+    Arc::strong_count(team) - 1
 }
 
 #[cfg(test)]
@@ -101,6 +108,24 @@ mod tests {
             assert_eq!(team("any", folders), TeamName::Folder("a".into()), "{folders:?}");
         }
         assert_ne!(team("one", &[None]), team("other", &[None]));
+    }
+
+    #[test]
+    fn a_caller_belongs_to_the_folder_of_its_strongest_role() {
+        let grants = serde_json::json!([{"role": "viewer", "folder": "common"}, {"role": "editor", "folder": "shop"}]);
+        let rights = Rights::of(serde_json::from_value::<Vec<Grant>>(grants).unwrap());
+        assert_eq!(TeamName::of_caller("any", &rights), TeamName::Folder("shop".into()));
+    }
+
+    #[tokio::test]
+    async fn work_that_outlasts_its_request_keeps_the_threads_of_its_team() {
+        let teams = Teams::new(100, 100);
+        let working = teams.enter(TeamName::Anyone).threads.clone();
+        for number in 0..100 {
+            teams.enter(TeamName::Folder(number.to_string()));
+        }
+        assert!(Arc::ptr_eq(&working, &teams.enter(TeamName::Anyone).threads));
+        assert!(teams.active.locked().len() < 10, "idle teams are forgotten");
     }
 
     #[tokio::test]

@@ -327,8 +327,8 @@ mod tests {
         assert_eq!(request(&[("content-type", "text/plain")], &["{}"]).no_body().await.unwrap_err().status.as_u16(), 415);
     }
 
-    #[test]
-    fn if_match_takes_lists_and_stars_and_no_weak_tags() {
+    #[tokio::test]
+    async fn if_match_takes_lists_and_stars_and_no_weak_tags() {
         let tags = |value: &str| request(&[("if-match", value)], &[]).if_match();
         assert_eq!(tags("*"), Ok(Some(Tags::Any)));
         assert_eq!(tags("\"3\", \"4\""), Ok(Some(Tags::Revisions(vec![3, 4]))));
@@ -343,8 +343,8 @@ mod tests {
         assert_eq!(check_match(None, Some(4)), Ok(()));
     }
 
-    #[test]
-    fn an_idempotency_key_has_a_length_limit_and_may_not_be_repeated() {
+    #[tokio::test]
+    async fn an_idempotency_key_has_a_length_limit_and_may_not_be_repeated() {
         let key = |value: &str| request(&[("idempotency-key", value)], &[]).idempotency_key();
         assert_eq!(key("deploy-42"), Ok(Some("deploy-42".to_owned())));
         assert!(key("").is_err());

@@ -14,7 +14,7 @@ use crate::why::is_worth_resuming;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
 use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::{
-    BackfillRequest, DeadlineState, Flow, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,
+    BackfillRequest, DeadlineState, Flow, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,
 };
 use chrono_flow_store::{RunFilter, RunSelection};
 use chrono_flow_ui::pages::run::{Excerpt, day};
@@ -22,8 +22,6 @@ use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
 
 use super::visit::Visit;
 
-/// How many revisions of a job are searched for that of the run.
-const VERSIONS_MAX: u32 = 1_000;
 /// How many open runs of a job are searched for the one that a run waits for.
 const OPEN_RUNS_MAX: usize = 100;
 /// This many runs of one job and instant are searched for the other attempts.
@@ -42,8 +40,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let id = request.run_id()?;
     let (from, goal) = wanted(&request.query)?;
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
-    let records = lookup::revisions(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
-    let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(JobRecord::read_spec);
+    let spec = lookup::version(&context, run.job_id, run.job_revision).await.unwrap_or_default();
     let job = visit.job(run.job_id);
     if let Some(job) = &job {
         visit = visit.about(&job.spec);

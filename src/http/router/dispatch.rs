@@ -198,7 +198,7 @@ async fn serve(
     let request = Request { name, headers: incoming.headers, query, path_values, body, form: None };
 
     let working = work::on_threads(team.threads.clone(), route, handler(context.clone(), request));
-    let mut response = memory::answer(context, team.answers.share(), bytes, working).await?;
+    let mut response = memory::answer(context, &team, bytes, working).await?;
     response.extensions_mut().insert(team);
     Ok(response)
 }

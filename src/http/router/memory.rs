@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use crate::api::runs::output;
 use crate::context::Context;
 use crate::limits::budget::Share;
+use crate::limits::teams::Team;
 use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::reply::Answer;
@@ -27,8 +28,9 @@ const STALL_MS_MAX: u64 = 1_000;
 const FREE_MEMORY_EVERY_MS: u64 = 50;
 
 /// Creates the response when there is enough memory for it.
-pub async fn answer(context: Arc<Context>, mut share: Share, bytes: u32, create: impl Future<Output = Answer>) -> Answer {
-    if !grow(&context, &mut share, bytes).await {
+pub async fn answer(context: Arc<Context>, team: &Team, bytes: u32, create: impl Future<Output = Answer>) -> Answer {
+    let mut share = team.answers.share();
+    if !grow(&context, team, &mut share, bytes).await {
         return Err(Problem::crowded("busy", "the server is sending too many large responses"));
     }
     let mut response = until_revoked(context.clone(), create.await?);
@@ -41,12 +43,15 @@ pub async fn answer(context: Arc<Context>, mut share: Share, bytes: u32, create:
 }
 
 /// Waits for memory. Disconnects clients that don't read their responses, one after the other.
-async fn grow(context: &Context, share: &mut Share, bytes: u32) -> bool {
+async fn grow(context: &Context, team: &Team, share: &mut Share, bytes: u32) -> bool {
     let mut growing = pin!(share.grow_in_turn(bytes, Duration::from_millis(ANSWER_WAIT_MS_MAX)));
     loop {
         match timeout(Duration::from_millis(FREE_MEMORY_EVERY_MS), growing.as_mut()).await {
             Ok(is_there) => return is_there,
-            Err(_) => context.places.free_memory(Duration::from_millis(STALL_MS_MAX)),
+            Err(_) => {
+                let only_of = team.answers.is_used_up_by_team().then_some(&team.name);
+                context.places.free_memory(Duration::from_millis(STALL_MS_MAX), only_of);
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
 use crate::limits::activity::{Activity, Arriving, Busy, Untaken};
+use crate::limits::teams::Team;
 
 /// How much of an unread request body is read and dropped.
 const UNWANTED_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -93,6 +94,9 @@ pub struct AnswerBody<B> {
 /// Keeps a request in progress, and the extensions of its response alive, until the response is sent.
 pub fn until_sent<B>(response: Response<B>, activity: Arc<Activity>, busy: Busy) -> Response<AnswerBody<B>> {
     let (mut head, body) = response.into_parts();
+    if let Some(team) = head.extensions.get::<Arc<Team>>() {
+        activity.answers_to(team.name.clone());
+    }
     let kept = (busy, std::mem::take(&mut head.extensions));
     Response::from_parts(head, AnswerBody { body, rest: Bytes::new(), untaken: None, activity, _kept: kept })
 }

@@ -6,6 +6,7 @@
 //! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
 //! - `order`: the orders of lists of jobs. `warning`: a likely mistake, with its code.
 //! - `container`: the field for a container. `container_checks`: its rules.
+//! - `step_refusal`: the note that a step has refused the values of another folder.
 
 pub(crate) mod container;
 pub(crate) mod container_checks;
@@ -21,4 +22,5 @@ pub mod sparse;
 pub mod spec;
 mod spec_json;
 pub mod spec_text;
+pub mod step_refusal;
 pub mod warning;

@@ -1,9 +1,8 @@
 //! The size of the parts of a row that users can make large. A page of a list ends at `PAGE_BYTES_MAX` of them. Pure.
 
-use crate::{Occurrence, Run, Values};
+use crate::{Run, Values};
 
-/// About the size of one step of an occurrence in JSON, without its name, and that of one edge.
-const STEP_BYTES: usize = 150;
+/// About the size of one edge in JSON.
 const EDGE_BYTES: usize = 30;
 
 /// The size of values in JSON, where a control character takes six bytes.
@@ -20,9 +19,4 @@ pub fn of_run(run: &Run) -> usize {
     let edges = run.flow.as_ref().map_or(0, |flow| flow.after.len());
     let secrets: usize = run.secrets.iter().map(|secret| secret.path.len()).sum();
     of_values(&run.parameters) + edges * EDGE_BYTES + secrets + run.error.as_ref().map_or(0, String::len)
-}
-
-pub fn of_occurrence(occurrence: &Occurrence) -> usize {
-    let steps: usize = occurrence.steps.iter().map(|step| STEP_BYTES + step.job_name.len()).sum();
-    of_values(&occurrence.parameters) + steps
 }

@@ -2,8 +2,8 @@
 
 use std::marker::PhantomData;
 
-use crate::flows::step_refusal::StepRefusal;
 use crate::hooks::StoredHook;
+use crate::jobs::step_refusal::StepRefusal;
 use crate::level::{CALENDARS, FLOWS, TEAMS};
 use crate::notifications::health::Health;
 use crate::rights::folder_change;

@@ -78,6 +78,7 @@ fn the_previews_of_a_job_are_refused_like_its_change() {
     let server = place.start();
     let api = server.api();
     fill_b(&api);
+    api.create_manual("b/other", "true");
     let edits = [
         json!({"command": "false"}),
         guess("k.*"),
@@ -103,14 +104,16 @@ fn the_previews_of_a_job_are_refused_like_its_change() {
             refused += usize::from(change.status == 403);
 
             // A check finds the job by its name.
-            for name in [format!("a/new-{number}-{place}"), name, "b/remind".to_owned()] {
+            for name in [format!("a/new-{number}-{place}"), name, "b/other".to_owned()] {
                 let job = job_with(&name, edit);
                 let checked = caller.send("POST", "/jobs/check", &json!({"jobs": [job]})).expect(200);
-                if name == "b/remind" && roles.contains(&("editor", "b")) {
+                if name == "b/other" && roles.contains(&("editor", "b")) {
                     continue;
                 }
                 let change = caller.send("PUT", &format!("/jobs/by-name/{}", job["name"].as_str().unwrap().replace('/', "%2F")), &job);
-                assert_eq!(refusal(&checked["errors"][0]), refusal_in(&change), "{name}: {case}");
+                // If the path names a job that the caller may only see, the router refuses first, in its own words.
+                let status = |refusal: Option<(u64, String)>| refusal.map(|(status, _)| status);
+                assert_eq!(status(refusal(&checked["errors"][0])), status(refusal_in(&change)), "{name}: {case}");
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::hooks::binding;
 use crate::occurrences::reader::Reader;
+use crate::state::binding;
 use crate::state::shared::EngineState;
 use chrono_flow_ledger::{Command, Ledger, Reply, TimerCommand};
 use chrono_flow_model::limits::DELIVERY_KEPT_MS;

@@ -39,7 +39,8 @@ pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
     let mut changes = Vec::new();
     let mut parsed = Vec::new();
     for job in jobs {
-        let spec = job_json::parse(&job, None, context.reading());
+        let current = job.get("name").and_then(Value::as_str).and_then(|name| context.engine.job_named(name));
+        let spec = job_json::parse(&job, current.as_ref(), context.reading());
         parsed.push(spec.map(|spec| changes.push(JobChange::PutByName { expected: None, spec })));
     }
     let mut allowed = context.engine.allow_all(changes).await.into_iter();

@@ -10,14 +10,9 @@ use serde_json::{Map, Value};
 
 use crate::api::lookup;
 use crate::context::Context;
-use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_model::limits::PAGE_BYTES_MAX;
-use chrono_flow_model::{JobId, JobRecord, JobSpec, Revision, UnixMs};
-
-/// A page is read in pieces of this many revisions, because each may have 1 MiB.
-const REVISIONS_AT_ONCE: u32 = 16;
+use chrono_flow_model::{JobRecord, JobSpec, Revision, UnixMs};
 
 /// A version of a job.
 #[derive(Serialize, JsonSchema)]
@@ -41,7 +36,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (id, query) = (request.job_id()?, &request.query);
     let before = query.value("cursor", "a cursor from the `Link` header of this list")?;
     let is_current = context.engine.catch_up().await;
-    let (records, older) = page(&context, id, before, query.limit()? as usize).await?;
+    let (records, older) = lookup::page_of_revisions(&context, id, before, query.limit()? as usize).await?;
     if records.is_empty() && !context.engine.job_existed(id) {
         return Err(lookup::absent(is_current));
     }
@@ -54,34 +49,6 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     }
     reply::mark(&mut response, is_current, false);
     Ok(response)
-}
-
-/// The revisions of a page, and the first one of the next page.
-async fn page(
-    context: &Context,
-    id: JobId,
-    mut before: Option<Revision>,
-    limit: usize,
-) -> Result<(Vec<JobRecord>, Option<JobRecord>), Problem> {
-    // Reads the ledger first. A revision that is recorded in between is then in the database.
-    let mut found = context.engine.unrecorded_changes(id);
-    found.retain(|record| before.is_none_or(|before| record.revision < before));
-    let mut records = Vec::new();
-    let mut bytes = 0;
-    loop {
-        for record in found {
-            if records.len() >= limit || bytes >= PAGE_BYTES_MAX {
-                return Ok((records, Some(record)));
-            }
-            bytes += record.spec.as_ref().map_or(0, |spec| spec.as_str().len());
-            before = Some(record.revision);
-            records.push(record);
-        }
-        found = context.store.revisions(id, before, REVISIONS_AT_ONCE).await?;
-        if found.is_empty() {
-            return Ok((records, None));
-        }
-    }
 }
 
 pub fn views(records: &[JobRecord], limit: usize) -> Vec<RevisionView> {

@@ -307,7 +307,7 @@ async fn folder_changes(context: &Context, folders: &[String], at: UnixMs) -> Re
 /// Reads older revisions until one was in force at `at`. Drops those that are too new to matter.
 async fn back_to(context: &Context, mut records: Vec<JobRecord>, at: UnixMs) -> Result<Vec<JobRecord>, Problem> {
     while let Some(oldest) = records.last().filter(|oldest| oldest.effective_from >= at) {
-        let older = context.store.revisions(oldest.id, Some(oldest.revision), REVISIONS_MAX).await?;
+        let (older, _) = lookup::page_of_revisions(context, oldest.id, Some(oldest.revision), REVISIONS_MAX as usize).await?;
         if older.is_empty() {
             break;
         }

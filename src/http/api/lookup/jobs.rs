@@ -5,10 +5,14 @@ use std::collections::HashMap;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_model::{Job, JobId, JobRecord, Run, UnixMs};
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::{Job, JobId, JobRecord, JobSpec, Revision, Run, UnixMs};
 use chrono_flow_store::{RunCursor, StoreError};
 
 use super::history;
+
+/// A page is read in pieces of this many revisions, because each may have 1 MiB.
+const REVISIONS_AT_ONCE: u32 = 16;
 
 /// Returns a job, and whether it is surely up to date.
 pub async fn load(context: &Context, id: JobId) -> Result<(Job, bool), Problem> {
@@ -25,14 +29,48 @@ pub fn absent(is_current: bool) -> Problem {
     }
 }
 
-/// The revisions of a job, newest first, from the ledger and the database.
+/// The newest revisions of a job, as many as fit on a page.
 pub async fn revisions(context: &Context, id: JobId, limit: u32) -> Result<Vec<JobRecord>, Problem> {
+    Ok(page_of_revisions(context, id, None, limit as usize).await?.0)
+}
+
+/// A job as it was in one revision.
+pub async fn version(context: &Context, id: JobId, revision: Revision) -> Result<Option<JobSpec>, Problem> {
+    let is_wanted = |record: &JobRecord| record.revision == revision;
     // Reads the ledger first. A revision that is recorded in between is then in the database.
-    let mut records = context.engine.unrecorded_changes(id);
-    let oldest = records.last().map(|record| record.revision);
-    records.extend(context.store.revisions(id, oldest, limit).await?);
-    records.truncate(limit as usize);
-    Ok(records)
+    let record = match context.engine.unrecorded_changes(id).into_iter().find(is_wanted) {
+        Some(record) => Some(record),
+        None => context.store.revisions(id, Some(revision.saturating_add(1)), 1).await?.into_iter().find(is_wanted),
+    };
+    Ok(record.as_ref().and_then(JobRecord::read_spec))
+}
+
+/// A page of revisions, newest first, from the ledger and the database. Also returns the first one of the next page.
+pub async fn page_of_revisions(
+    context: &Context,
+    id: JobId,
+    mut before: Option<Revision>,
+    limit: usize,
+) -> Result<(Vec<JobRecord>, Option<JobRecord>), Problem> {
+    // Reads the ledger first. A revision that is recorded in between is then in the database.
+    let mut found = context.engine.unrecorded_changes(id);
+    found.retain(|record| before.is_none_or(|before| record.revision < before));
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    loop {
+        for record in found {
+            if records.len() >= limit || bytes >= PAGE_BYTES_MAX {
+                return Ok((records, Some(record)));
+            }
+            bytes += record.spec.as_ref().map_or(0, |spec| spec.as_str().len());
+            before = Some(record.revision);
+            records.push(record);
+        }
+        found = context.store.revisions(id, before, REVISIONS_AT_ONCE).await?;
+        if found.is_empty() {
+            return Ok((records, None));
+        }
+    }
 }
 
 pub struct LastRuns {

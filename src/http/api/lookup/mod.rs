@@ -8,5 +8,5 @@ mod jobs;
 mod names;
 pub mod warnings;
 
-pub use jobs::{LastRuns, absent, last_runs, load, revisions};
+pub use jobs::{LastRuns, absent, last_runs, load, page_of_revisions, revisions, version};
 pub use names::{folder, path_value};

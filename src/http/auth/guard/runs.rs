@@ -40,7 +40,7 @@ impl EngineGuard {
 
     /// Like `StoreGuard::scan`. It reads only once, because each read looks at all runs of the ledger.
     pub async fn scan_live(&self, selection: &RunSelection, after: Option<RunCursor>, limit: usize) -> Scanned {
-        let mut scan = Scan::new(&selection.filter, after, limit, &[selection.filter.job]);
+        let mut scan = Scan::new(&selection.filter, after, limit, &[selection.filter.job]).of_any_size();
         for mut read in scan.reads() {
             read.rows = limit.max(1) + 1;
             if !self.sees_all() || !selection.is_indexed() {

@@ -21,7 +21,8 @@ use chrono_flow_api::documents::pasted::{FORMATS, Pasted};
 use chrono_flow_api::documents::plan::Action;
 use chrono_flow_api::documents::preview::Preview;
 use chrono_flow_api::documents::rehearsal::Rehearsal;
-use chrono_flow_engine::api::JobChange;
+use chrono_flow_engine::api::{EngineError, JobChange};
+use chrono_flow_model::JobSpec;
 use chrono_flow_model::input::encoding::Text;
 use chrono_flow_platform::os::team_threads;
 use chrono_flow_ui::pages::files::import::{self, Stage};
@@ -93,11 +94,8 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
     for (step, row) in preview.steps.iter().zip(&mut preview.rows) {
         let job = ["env", "http", "container"].iter().any(|field| step.fields.contains_key(*field)).then(|| step.job()).flatten();
         row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_workers(context, job)).map(|warning| warning.to_string()));
-        if let Some(spec) = step.changes_parameters_or_times().then(|| step.job()).flatten()
-            && let Ok(allowed) = context.engine.allow(JobChange::PutByName { expected: None, spec }).await
-        {
-            let warnings = lookup::warnings::of_replacing(context, &allowed).into_iter();
-            row.notes.extend(warnings.chain(pauses::of_replacing(context, &allowed).await).map(|warning| warning.to_string()));
+        if let Some(spec) = step.job().filter(|job| step.changes_parameters_or_times() || !job.after.is_empty()) {
+            row.notes.extend(notes_of_server(context, spec).await);
         }
         if step.kind.key == CALENDAR && step.action == Action::Change {
             let found = apply::set_calendar(context, step, true).await?;
@@ -105,4 +103,16 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
         }
     }
     Ok(preview)
+}
+
+/// What the server would say to this job now, before the other steps of the plan.
+async fn notes_of_server(context: &Arc<Context>, spec: JobSpec) -> Vec<String> {
+    match context.engine.allow(JobChange::PutByName { expected: None, spec }).await {
+        Ok(allowed) => {
+            let warnings = lookup::warnings::of_replacing(context, &allowed).into_iter();
+            warnings.chain(pauses::of_replacing(context, &allowed).await).map(|warning| warning.to_string()).collect()
+        }
+        Err(EngineError::Forbidden(why)) => vec![format!("By itself, this change would be refused: {why}.")],
+        Err(_) => Vec::new(),
+    }
 }

@@ -16,13 +16,11 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
+use chrono_flow_model::{BackfillAction, Folder, JobId, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;
 
 use super::{backfill, confirm, repair, start, timers};
 
-/// How many revisions of a job are searched for one.
-const VERSIONS_MAX: u32 = 1_000;
 /// The buttons of a runner.
 const STARTS: [&str; 6] = ["run", "run_flow", "start", "start_flow", "again", "again_flow"];
 
@@ -202,8 +200,7 @@ async fn restoration(context: &Context, id: JobId, version: Revision) -> Result<
     if !context.caller.rights.over_job(&job.spec.name).has(Permit::Edit) {
         return Err(Problem::forbidden(format!("this needs the role `editor` on the job `{}`", job.spec.name)));
     }
-    let records = lookup::revisions(context, id, VERSIONS_MAX).await?;
-    let old = records.iter().find(|record| record.revision == version).and_then(JobRecord::read_spec);
+    let old = lookup::version(context, id, version).await?;
     let old = old.ok_or_else(|| Problem::malformed("this version of the job is no longer available"))?;
     Ok(JobChange::Replace { id, expected: Some(job.revision), spec: JobSpec { is_enabled: job.spec.is_enabled, ..old } })
 }

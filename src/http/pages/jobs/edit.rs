@@ -21,7 +21,7 @@ use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::input::fields::in_zone_of;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Code, Job, JobId, JobRecord, JobSpec, Permit, Warning};
+use chrono_flow_model::{Code, Job, JobId, JobSpec, Permit, Warning};
 use chrono_flow_ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use chrono_flow_ui::{self as ui, Ahead, Clock, Draft, Wrong};
 
@@ -29,8 +29,6 @@ use super::job::written;
 use super::offers::{links, mistake, offers, refused_targets};
 use super::skips;
 
-/// The version at which an edit began is sought among this many.
-const VERSIONS_MAX: u32 = 100;
 const VALUE_CHARS_SHOWN: usize = 120;
 
 /// How many runs the form shows.
@@ -232,9 +230,8 @@ impl<'a> Editing<'a> {
 
     /// A sentence for each field that has changed since the edit began. Empty if the history can't be read.
     async fn changes_of_others(&self) -> String {
-        let Some(job) = &self.current else { return String::new() };
-        let records = lookup::revisions(self.visit.context, job.id, VERSIONS_MAX).await.unwrap_or_default();
-        let began = records.iter().find(|record| Some(record.revision) == self.revision).and_then(JobRecord::read_spec);
+        let (Some(job), Some(revision)) = (&self.current, self.revision) else { return String::new() };
+        let began = lookup::version(self.visit.context, job.id, revision).await.unwrap_or_default();
         let (Some(old), Value::Object(new)) = (began.map(|spec| json!(spec)), json!(job.spec)) else { return String::new() };
         let changed = new.iter().filter(|(name, value)| *name != "is_enabled" && old[*name] != **value);
         changed.map(|(name, value)| format!("`{name}` is now {}. ", cut(&value.to_string(), VALUE_CHARS_SHOWN))).collect()

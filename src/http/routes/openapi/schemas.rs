@@ -106,6 +106,10 @@ impl Schemas {
             let mut option = json!({"type": kind});
             move_keywords(schema, &mut option, keywords);
             if let Some((_, name)) = ALTERNATIVES.iter().find(|(field, _)| option["properties"].get(field).is_some()) {
+                // Generated clients have one class for the secrets of jobs and of targets, but only a target can name a path.
+                if let Some(secret) = option["properties"].get_mut("secret") {
+                    *secret = json!({"type": "string", "minLength": 1});
+                }
                 option = self.define(name, option);
             }
             options.push(option);

@@ -103,8 +103,14 @@ fn show_try(api: &Api, screen: &Screen, id: &str) -> Result<(RunSummary, String)
 /// The id of the next attempt, if the server has one.
 fn retry_of(api: &Api, run: &RunSummary) -> Result<Option<RunId>, Failure> {
     let due = run.scheduled_at;
-    let runs: Vec<RunSummary> = api.get(format!("/jobs/{}/runs?since={due}&until={}", run.job_id, due + 1))?.read()?;
-    Ok(runs.iter().find(|other| other.retry_of == Some(run.id)).map(|retry| retry.id))
+    let query = [("since", due.to_string()), ("until", (due + 1).to_string())];
+    let mut retry = None;
+    api.pages_while(&format!("/jobs/{}/runs", run.job_id), &query, 0, |page| {
+        let runs: Vec<RunSummary> = page.read()?;
+        retry = runs.iter().find(|other| other.retry_of == Some(run.id)).map(|retry| retry.id);
+        Ok(retry.is_none())
+    })?;
+    Ok(retry)
 }
 
 fn note_occurrence(screen: &Screen, occurrence: Option<&OccurrenceSummary>) {

@@ -16,10 +16,20 @@ pub fn job_of(ledger: &Ledger, name: &str, stored: &StoredHook) -> Option<JobId>
 }
 
 pub fn check_parameters(ledger: &Ledger, hook: &Hook, job: JobId) -> Result<(), Misfit> {
-    let later = if hook.parameters.is_empty() { Vec::new() } else { ledger.later_steps(job) };
-    let later = later.into_iter().filter_map(|step| ledger.packed_job(step)).filter(|step| step.may_have_parameters());
-    let later = Vec::from_iter(later.map(|step| step.unpack().spec));
-    ledger.job(job).map_or(Ok(()), |first| hook.check_parameters(&first.spec, &later))
+    let Some(first) = ledger.job(job) else { return Ok(()) };
+    // A flow can have 1,000 steps, so this reads them only until each name is found.
+    let mut unknown = Vec::from_iter(hook.parameters.keys().filter(|name| !first.spec.parameters.contains_key(*name)));
+    let steps = if unknown.is_empty() { Vec::new() } else { ledger.later_steps(job) };
+    let mut later = Vec::new();
+    for step in steps.into_iter().filter_map(|step| ledger.packed_job(step)).filter(|step| step.may_have_parameters()) {
+        let spec = step.unpack().spec;
+        unknown.retain(|name| !spec.parameters.contains_key(*name));
+        later.push(spec);
+        if unknown.is_empty() {
+            break;
+        }
+    }
+    hook.check_parameters(&first.spec, &later)
 }
 
 /// The job, or the problem in words. They name no parameter of a job that the reader does not `see`.
