@@ -14,7 +14,7 @@ pub(super) const PIECE_BYTES_MAX: usize = 64;
 const GOES_ON: u8 = 0x80;
 /// The bytes of one sample.
 const WORD_BYTES: usize = 8;
-/// With this many bits, at most 1 of 64 samples passes the filter by chance.
+/// With this many bits, about 1 of 500 samples passes the filter by chance.
 const FILTER_BITS_PER_PIECE: usize = 512;
 const FILTER_BITS_MAX: usize = 1 << 23;
 /// The automaton hands back to the filter only from a state of at most this depth, because those bytes are read again.
@@ -35,8 +35,8 @@ pub(super) struct Found {
     pub undecided_from: usize,
 }
 
-/// Skips the output in which no piece begins, several times as fast as the automaton reads it. It takes a sample every few bytes, and has a
-/// bit for each sample that the beginning of a piece can give.
+/// Skips the output in which no piece begins, several times as fast as the automaton reads it. It takes a sample every few bytes, and has
+/// two bits for each sample that the beginning of a piece can give (a Bloom filter).
 struct Filter {
     bits: Vec<u64>,
     stride: usize,
@@ -183,23 +183,26 @@ impl Filter {
             bits: vec![0; bit_count / 64],
             stride,
             sample_mask: u64::MAX >> (8 * (WORD_BYTES - sample_bytes)),
-            hash_shift: 64 - bit_count.ilog2(),
+            hash_shift: 64 - (bit_count / 64).ilog2(),
         };
         for sample in pieces.iter().flat_map(|piece| piece.windows(sample_bytes).take(stride)) {
             let mut word = [0; WORD_BYTES];
             word[..sample_bytes].copy_from_slice(sample);
-            let bit = filter.bit_of(word);
-            filter.bits[bit / 64] |= 1 << (bit % 64);
+            let (index, own) = filter.bits_of(word);
+            filter.bits[index] |= own;
         }
         Some(filter)
     }
 
     /// The place of the next sample that passes, or that the end of `bytes` cuts. No piece begins between `from` and its stride.
     fn next_hit(&self, bytes: &[u8], from: usize) -> usize {
+        // This loop sees all output. It calls no method of a slice, because a build that is optimised for size would not inline it.
+        let bits: &[u64] = &self.bits;
         let mut at = from + self.stride - 1;
-        while let Some(word) = bytes.get(at..).and_then(<[u8]>::first_chunk) {
-            let bit = self.bit_of(*word);
-            if self.bits[bit / 64] & (1 << (bit % 64)) != 0 {
+        while at < bytes.len() && bytes.len() - at >= WORD_BYTES {
+            let word = [bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3], bytes[at + 4], bytes[at + 5], bytes[at + 6], bytes[at + 7]];
+            let (index, own) = self.bits_of(word);
+            if bits[index] & own == own {
                 break;
             }
             at += self.stride;
@@ -207,11 +210,13 @@ impl Filter {
         at
     }
 
+    /// An index of `bits`, and the two bits there.
     #[inline]
-    fn bit_of(&self, word: [u8; WORD_BYTES]) -> usize {
+    fn bits_of(&self, word: [u8; WORD_BYTES]) -> (usize, u64) {
         // Fibonacci hashing.
         let sample = fold_word(u64::from_le_bytes(word)) & self.sample_mask;
-        (sample.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> self.hash_shift) as usize
+        let hash = sample.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        ((hash >> self.hash_shift) as usize, 1 << ((hash >> 32) % 64) | 1 << ((hash >> 38) % 64))
     }
 }
 
