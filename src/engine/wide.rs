@@ -16,38 +16,51 @@ const OPEN_RUNS_MAX: u64 = 30_000;
 /// The pace of a top folder. After a rest, it may begin with the runs of `HEAD_START_MS`.
 const RUNS_PER_MS: u64 = 10;
 const HEAD_START_MS: i64 = 2_000;
+/// This many looks at a step cost about as much as one run.
+const LOOKS_PER_RUN: u64 = 200;
 /// Even the widest work may fill this part of the limit of unrecorded runs. A busy folder always has some.
 const UNRECORDED_PART: u64 = 50;
 
-/// The number of runs that one start of a job makes, without retries.
+/// The size of one start of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Width(u64);
+pub struct Width {
+    /// Without retries.
+    runs: u64,
+    later_steps: u64,
+}
 
 impl Width {
     /// With the later steps, as for a timer or a backfill.
     pub fn of_flow(ledger: &Ledger, root: JobId) -> Width {
-        let steps = ledger.later_steps(root).into_iter().chain([root]);
-        Width(steps.map(|step| Width::of_job(ledger, step).0).sum())
+        let later = ledger.later_steps(root);
+        let later_steps = later.len() as u64;
+        Width { runs: later.into_iter().chain([root]).map(|step| Width::of_job(ledger, step).runs).sum(), later_steps }
     }
 
     pub fn of_job(ledger: &Ledger, job: JobId) -> Width {
-        let Some(fan_out) = ledger.ties(job).and_then(|ties| ties.fan_out) else { return Width(1) };
-        Width(1 + fan_out.shards.map_or_else(|| ledger.sessions().count() as u64, u64::from))
+        let fan_out = ledger.ties(job).and_then(|ties| ties.fan_out);
+        let parts = fan_out.map_or(0, |fan_out| fan_out.shards.map_or_else(|| ledger.sessions().count() as u64, u64::from));
+        Width { runs: 1 + parts, later_steps: 0 }
+    }
+
+    /// The length of its turn. The end of a step can cost a look at all the others, so a long flow counts for more than its runs.
+    fn turn_ms(self) -> i64 {
+        (self.runs + self.later_steps.pow(2) / LOOKS_PER_RUN).div_ceil(RUNS_PER_MS) as i64
     }
 
     pub fn is_wide(self) -> bool {
-        self.0 > NARROW_RUNS_MAX
+        self.runs > NARROW_RUNS_MAX
     }
 
     /// How many such starts of one job may be open.
     pub fn open_max(self) -> u64 {
-        if self.is_wide() { (OPEN_RUNS_MAX / self.0).max(1) } else { u64::MAX }
+        if self.is_wide() { (OPEN_RUNS_MAX / self.runs).max(1) } else { u64::MAX }
     }
 
     /// The wider the work, the earlier it waits for the rows of its top folder. So it leaves the rest of the limit to the fires of other
     /// jobs (PROTOCOL B10).
     pub fn waits_for_database(self, ledger: &Ledger, job: JobId, unrecorded_max: u64) -> bool {
-        self.is_wide() && ledger.unrecorded_beside(job) > unrecorded_max / self.0.min(UNRECORDED_PART)
+        self.is_wide() && ledger.unrecorded_beside(job) > unrecorded_max / self.runs.min(UNRECORDED_PART)
     }
 }
 
@@ -63,7 +76,7 @@ impl FolderTurns {
     pub fn book(&mut self, job: &str, width: Width, now: i64) -> i64 {
         let turn = self.next(job, now);
         self.booked_until.retain(|_, until| *until > now);
-        *self.booked_until.entry(top_of(job).into()).or_insert(now) += width.0.div_ceil(RUNS_PER_MS) as i64;
+        *self.booked_until.entry(top_of(job).into()).or_insert(now) += width.turn_ms();
         turn
     }
 
@@ -85,13 +98,15 @@ impl FolderTurns {
 mod tests {
     use super::*;
 
+    const PARTS: Width = Width { runs: 10_000, later_steps: 0 };
+
     #[test]
     fn the_jobs_of_a_top_folder_share_their_pace_and_delay_no_other_folder() {
         let mut turns = FolderTurns::default();
-        let booked = ["a/x", "a/eu/y", "a/x", "a/z", "a/x", "b/x"].map(|job| turns.book(job, Width(10_000), 0));
+        let booked = ["a/x", "a/eu/y", "a/x", "a/z", "a/x", "b/x"].map(|job| turns.book(job, PARTS, 0));
         assert_eq!(booked, [0, 0, 0, 1_000, 2_000, 0]);
-        assert_eq!(turns.book("a/x", Width(10_000), 60_000), 60_000);
+        assert_eq!(turns.book("a/x", PARTS, 60_000), 60_000);
         assert_eq!(turns.booked_until.len(), 1);
-        assert!(turns.take("a/x", Width(10_000), 0), "after the clock was set back");
+        assert!(turns.take("a/x", PARTS, 0), "after the clock was set back");
     }
 }

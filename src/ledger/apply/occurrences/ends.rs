@@ -46,12 +46,20 @@ impl Ends<'_> {
     pub fn judge(&mut self, turn: &mut Turn) {
         // All of them have left the open runs, so only this order shows which is older.
         turn.ended.sort_by_key(|ended| ended.row.scheduled_at);
+        // A failure can skip a thousand steps at once. They share one look at their flow.
+        let mut last: Option<FlowView> = None;
         for ended in std::mem::take(&mut turn.ended) {
             let Some((id, step)) = self.0.membership(ended.source).map(|place| (place.id, place.step)) else {
                 judge_lone(self.0, turn, ended);
                 continue;
             };
-            let judged = FlowJudge::new(self.0, ended.at, id).and_then(|mut flow| flow.step_ended(turn, step, ended.row));
+            let known = last.take().filter(|view| view.is_current(self.0, id));
+            let judged = known.map_or_else(|| FlowView::of(self.0, id), Ok).and_then(|view| {
+                let mut judge = FlowJudge { ledger: self.0, at: ended.at, id, view };
+                judge.step_ended(turn, step, ended.row)?;
+                last = Some(judge.view);
+                Ok(())
+            });
             self.0.check(ended.at, judged);
         }
     }
@@ -67,11 +75,11 @@ impl Ends<'_> {
     /// Judges a flow that has ended. Returns whether it has work left to resume.
     pub fn end_round(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Result<bool, Broken> {
         let mut judge = FlowJudge::new(self.0, at, id)?;
-        let verdict = Verdict::of_flow(&judge.verdicts);
+        let verdict = Verdict::of_flow(&judge.view.verdicts);
         let counts = judge.counts();
         judge.flow_ended(turn)?;
 
-        let flow = judge.flow;
+        let flow = judge.view.flow;
         if self.0.flows.round(id).has_run {
             self.0.flows.round_mut(id).ended_in = turn.index;
         }
@@ -166,34 +174,51 @@ fn judge_steps_of_skipped(ledger: &mut Ledger, turn: &mut Turn, root: &Work) {
     }
 }
 
+/// A flow with the verdicts on its steps.
+struct FlowView {
+    flow: Arc<Group>,
+    verdicts: Vec<Verdict>,
+    /// The verdict on the flow, if its open steps succeed.
+    so_far: Verdict,
+    has_run: bool,
+}
+
+impl FlowView {
+    fn of(ledger: &Ledger, id: RunId) -> Result<FlowView, Broken> {
+        let flow = ledger.flows.group(GroupId::of_flow(id))?.clone();
+        let verdicts = ledger.flows.verdicts(id, &flow);
+        let hoped = Vec::from_iter(verdicts.iter().map(|step| if *step == Verdict::OPEN { Verdict::DONE } else { *step }));
+        let has_run = verdicts.iter().any(|step| step.result.has_run());
+        Ok(FlowView { flow, verdicts, so_far: Verdict::of_flow(&hoped), has_run })
+    }
+
+    /// A change of the flow would have copied it, because this view holds it too.
+    fn is_current(&self, ledger: &Ledger, id: RunId) -> bool {
+        ledger.flows.group(GroupId::of_flow(id)).is_ok_and(|flow| Arc::ptr_eq(flow, &self.flow))
+    }
+}
+
 /// Judges each step of a flow once in a round, and the root for all of them.
 struct FlowJudge<'a> {
     ledger: &'a mut Ledger,
     at: UnixMs,
     id: RunId,
-    flow: Arc<Group>,
-    verdicts: Vec<Verdict>,
+    view: FlowView,
 }
 
 impl<'a> FlowJudge<'a> {
     fn new(ledger: &'a mut Ledger, at: UnixMs, id: RunId) -> Result<FlowJudge<'a>, Broken> {
-        let flow = ledger.flows.group(GroupId::of_flow(id))?.clone();
-        Ok(FlowJudge { verdicts: ledger.flows.verdicts(id, &flow), ledger, at, id, flow })
+        Ok(FlowJudge { view: FlowView::of(ledger, id)?, ledger, at, id })
     }
 
     /// A repair that never started replaces nothing.
     fn counts(&self) -> bool {
-        let is_repair = self.flow.resumes > 0 || self.ledger.backfill_of(self.id).is_some();
+        let is_repair = self.view.flow.resumes > 0 || self.ledger.backfill_of(self.id).is_some();
         !is_repair || self.ledger.flows.round(self.id).has_run
     }
 
     fn verdict(&self, step: u32) -> Result<Verdict, Broken> {
-        self.verdicts.get(step as usize).copied().ok_or(Broken("a run has no step in its flow"))
-    }
-
-    /// The verdict on the flow, if its open steps succeed.
-    fn so_far(&self) -> Verdict {
-        Verdict::of_flow(&Vec::from_iter(self.verdicts.iter().map(|step| if *step == Verdict::OPEN { Verdict::DONE } else { *step })))
+        self.view.verdicts.get(step as usize).copied().ok_or(Broken("a run has no step in its flow"))
     }
 
     fn step_ended(&mut self, turn: &mut Turn, step: u32, row: Arc<Run>) -> Result<(), Broken> {
@@ -207,26 +232,25 @@ impl<'a> FlowJudge<'a> {
             self.judge_step(turn, step, Some(row.clone()))?;
         }
         // The targets of the root hear of a failure at once, because another branch can take hours.
-        let is_decisive =
-            verdict.has_work_left() && self.so_far().concern() == Concern::Failure && self.verdicts.iter().any(|it| it.result.has_run());
-        if is_decisive || self.verdicts.len() == 1 {
-            self.judge_root(turn, self.so_far(), (step == 0).then_some(row))?;
+        let is_decisive = verdict.has_work_left() && self.view.so_far.concern() == Concern::Failure && self.view.has_run;
+        if is_decisive || self.view.verdicts.len() == 1 {
+            self.judge_root(turn, self.view.so_far, (step == 0).then_some(row))?;
         }
         Ok(())
     }
 
     fn flow_ended(&mut self, turn: &mut Turn) -> Result<(), Broken> {
-        let verdict = Verdict::of_flow(&self.verdicts);
+        let verdict = Verdict::of_flow(&self.view.verdicts);
         if !self.counts() {
             // A backfill reports also the times that it could not start.
-            return if self.flow.resumes == 0 { self.judge_root(turn, verdict, None) } else { Ok(()) };
+            return if self.view.flow.resumes == 0 { self.judge_root(turn, verdict, None) } else { Ok(()) };
         }
-        (1..self.verdicts.len() as u32).try_for_each(|step| self.judge_step(turn, step, None))?;
+        (1..self.view.verdicts.len() as u32).try_for_each(|step| self.judge_step(turn, step, None))?;
         self.judge_root(turn, verdict, None)
     }
 
     fn step_corrected(&mut self, turn: &mut Turn, step: u32, row: Arc<Run>) -> Result<(), Broken> {
-        let is_replaced = self.ledger.flows.newer_flow(self.id, &self.flow).is_some();
+        let is_replaced = self.ledger.flows.newer_flow(self.id, &self.view.flow).is_some();
         if self.verdict(step)?.result != OccurrenceResult::Done || is_replaced {
             return Ok(());
         }
@@ -235,28 +259,28 @@ impl<'a> FlowJudge<'a> {
             self.judge_step(turn, step, Some(row))?;
         }
         // If later steps were skipped, the targets that now get the recovery of the step must hear of those.
-        let verdict = Verdict::of_flow(&self.verdicts);
-        let due = self.flow.scheduled_at;
-        let is_current = self.ledger.health().of(self.flow.job()).is_some_and(|health| health.left().any(|times| times.contains(due)));
+        let verdict = Verdict::of_flow(&self.view.verdicts);
+        let due = self.view.flow.scheduled_at;
+        let is_current = self.ledger.health().of(self.view.flow.job()).is_some_and(|health| health.left().any(|times| times.contains(due)));
         if verdict != Verdict::OPEN && (is_current || !verdict.has_work_left()) { self.judge_root(turn, verdict, None) } else { Ok(()) }
     }
 
     /// The job with the cause for a verdict on the root.
     fn blame(&self, verdict: Verdict) -> Result<(JobId, Verdict), Broken> {
-        Ok((self.flow.member(verdict.step as usize)?.job, verdict))
+        Ok((self.view.flow.member(verdict.step as usize)?.job, verdict))
     }
 
     fn judge_step(&mut self, turn: &mut Turn, step: u32, row: Option<Arc<Run>>) -> Result<(), Broken> {
         let verdict = self.verdict(step)?;
-        let job = self.flow.member(step as usize)?.job;
+        let job = self.view.flow.member(step as usize)?.job;
         let is_undone_timer = verdict.leaves_timer_undone() && self.ledger.is_of_timer(self.id);
         let round = self.ledger.flows.round_mut(self.id);
         // The repeat of an idle step can find work for one that it has not selected.
         if round.judged.insert(step) || verdict == Verdict::NOT_NEEDED || is_undone_timer && !round.undone.contains(&job) {
             let mut work = Work::of_step(self.ledger, self.at, (self.id, step), verdict, row)?;
-            let is_stopped = self.flow.stop.is_some() && verdict.concern() == Concern::GaveWay;
+            let is_stopped = self.view.flow.stop.is_some() && verdict.concern() == Concern::GaveWay;
             if is_stopped || matches!(verdict.cause, Some(Cause::Upstream | Cause::NotNeeded | Cause::Deleted)) {
-                work.blame = Some(self.blame(self.so_far())?);
+                work.blame = Some(self.blame(self.view.so_far)?);
             }
             judge(self.ledger, turn, &work);
         }
@@ -267,16 +291,16 @@ impl<'a> FlowJudge<'a> {
         if !self.ledger.flows.round_mut(self.id).judged.insert(0) {
             return Ok(());
         }
-        let is_stretched = self.verdicts.len() > 1 && (verdict.step > 0 || !verdict.has_work_left());
+        let is_stretched = self.view.verdicts.len() > 1 && (verdict.step > 0 || !verdict.has_work_left());
         let mut work = Work::of_step(self.ledger, self.at, (self.id, 0), verdict, row.filter(|_| !is_stretched))?;
         if is_stretched {
             let run = Arc::make_mut(&mut work.run);
             // The pause before a resume is no running time.
-            run.started_at = run.started_at.filter(|_| self.flow.resumes == 0);
+            run.started_at = run.started_at.filter(|_| self.view.flow.resumes == 0);
             run.finished_at = Some(self.at);
             if let Some(cause) = verdict.cause.filter(|_| verdict != Verdict::IDLE) {
                 // The targets of the root get no output of a step, and no name from another folder.
-                let step = self.flow.member(verdict.step as usize)?;
+                let step = self.view.flow.member(verdict.step as usize)?;
                 let name = self.ledger.jobs.get(&step.job).map_or(&*step.name, |job| job.head().name);
                 run.state = if verdict.has_work_left() { RunState::Failed } else { RunState::Succeeded };
                 let place = if verdict.step > 0 { "later in its flow, " } else { "" };
