@@ -16,8 +16,8 @@ pub const USES: [(&str, Prepare); 13] = [
     ("nothing", |_| Ok(Vec::new())),
     ("10 runs print 15 MB each, with a secret of 64 KiB", masked_output),
     ("1,200 timers of 10,000 shards fail", wide_timers),
-    ("1,000 timers of 1,000 steps fail", |admin| long_flows(admin, json!("a/root"))),
-    ("the same with 1,000 final steps", |admin| long_flows(admin, json!({"job": "a/root", "on": "flow_failure"}))),
+    ("1,000 timers of 1,000 steps fail", |admin| long_flows(admin, "exit 1", "success")),
+    ("1,000 timers skip 1,000 final steps", |admin| long_flows(admin, "true", "flow_failure")),
     ("120 clients start runs of 10,000 shards", wide_manual_runs),
     ("10 jobs of 10,000 shards fail every second", wide_fires),
     ("20 batches of 1,000 timers meet a slow pattern, beside 20 readers", slow_pattern),
@@ -87,9 +87,10 @@ fn wide_timers(admin: &Caller) -> Result<Vec<Request>> {
     Ok([0..600, 600..1_200].map(|keys| Request::once("POST", path.clone(), &timers(keys, now(), &json!({})), 200)).into())
 }
 
-fn long_flows(admin: &Caller, edge: Value) -> Result<Vec<Request>> {
-    let root = admin.job(json!({"name": "a/root", "command": "exit 1", "overlap": "allow"}))?;
-    let step = |number| json!({"name": format!("a/{number}"), "command": "true", "after": [edge]});
+/// No step runs. The section `teams` has a flood of commands that do.
+fn long_flows(admin: &Caller, command: &str, on: &str) -> Result<Vec<Request>> {
+    let root = admin.job(json!({"name": "a/root", "command": command, "overlap": "allow"}))?;
+    let step = |number| json!({"name": format!("a/{number}"), "command": "true", "after": [{"job": "a/root", "on": on}]});
     for half in [0..500, 500..999] {
         admin.send("POST", "/jobs/batch", &json!({"jobs": Vec::from_iter(half.map(step))}))?;
     }

@@ -164,13 +164,18 @@ impl Verdict {
     /// Judges each step by its own last try and by its parents, which come before it.
     pub fn of_steps<'a>(tries: impl IntoIterator<Item = (Verdict, &'a [StepEdge])>) -> Vec<Verdict> {
         let mut steps: Vec<Verdict> = Vec::new();
+        // The result of a flow depends only on which verdicts it has, and on the first. A look at all steps, for each final step, would
+        // take seconds in a long flow.
+        let mut distinct: Vec<Verdict> = Vec::new();
         let mut idleness = Idleness::default();
         for (own, after) in tries {
             let is_after_idle = idleness.leaves_out(own, after);
             let rules_out = |edge: &StepEdge| match (edge.on, steps.get(edge.step as usize)) {
                 (On::Failure, Some(parent)) => !matches!(parent.result, Failed | Open | Unknown),
                 (On::Success, Some(parent)) => *parent == Verdict::NOT_NEEDED,
-                (On::FlowFailure, _) => !Verdict::calls_for_roll_back(&steps) && !matches!(Verdict::of_flow(&steps).result, Open | Unknown),
+                (On::FlowFailure, _) => {
+                    !Verdict::calls_for_roll_back(&distinct) && !matches!(Verdict::of_flow(&distinct).result, Open | Unknown)
+                }
                 (On::Done | On::FlowEnd, _) | (_, None) => false,
             };
             let verdict = match (steps.first(), own.cause) {
@@ -185,6 +190,9 @@ impl Verdict {
                 _ => own,
             };
             steps.push(verdict);
+            if !distinct.contains(&verdict) {
+                distinct.push(verdict);
+            }
         }
         steps
     }
