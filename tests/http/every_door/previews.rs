@@ -71,7 +71,7 @@ fn job_with(name: &str, fields: &Value) -> Value {
 #[test]
 fn the_previews_of_a_job_are_refused_like_its_change() {
     let known = ["/jobs/check", "/jobs/{id}/preview", OF_SCHEDULES[0], OF_SCHEDULES[1]];
-    for (_, pattern, _) in routes().into_iter().filter(|(_, pattern, _)| pattern.ends_with("/preview") || pattern.ends_with("/check")) {
+    for (_, pattern, _) in routes().filter(|(_, pattern, _)| pattern.ends_with("/preview") || pattern.ends_with("/check")) {
         assert!(known.contains(&pattern), "compare {pattern} with its change");
     }
     let place = Place::new();
