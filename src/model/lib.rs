@@ -13,6 +13,10 @@
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
+// The `clone` of musl refuses a flag that the guardian needs. This check is here because this crate of ours compiles first.
+#[cfg(target_env = "musl")]
+compile_error!("Chrono-Flow needs glibc. With musl, no command would start. Build it for a target that ends in -linux-gnu");
+
 pub mod budget;
 pub(crate) mod calendars;
 pub mod containers;
