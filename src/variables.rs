@@ -9,6 +9,13 @@ pub const CLUSTER_SECRET_VARIABLE: &str = "CHRONO_FLOW_CLUSTER_SECRET";
 pub const INVITATION_VARIABLE: &str = "CHRONO_FLOW_INVITATION";
 pub const DATABASE_URL_VARIABLE: &str = "CHRONO_FLOW_DATABASE_URL";
 pub const DATABASE_PASSWORD_VARIABLE: &str = "CHRONO_FLOW_DATABASE_PASSWORD";
+/// The folder with the volumes that the containers of compose.yaml share.
+pub const COMPOSE_DIR_VARIABLE: &str = "CHRONO_FLOW_COMPOSE_DIR";
+
+/// An empty variable counts as unset, because Compose can't leave one out.
+pub fn value_of(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
 
 /// Our variables whose values end with a line end or begin with a BOM, with the values that they mean. Files of variables that were saved
 /// on Windows give such values, and so do secrets that were made with `echo`.

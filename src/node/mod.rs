@@ -3,11 +3,13 @@
 //! - `standalone`, `controller`, `worker`: the three roles.
 //! - `setup`: the steps that they share. `self_check`: troubles of the process itself, such as its certificates and its disk.
 //! - `own_secret`: the cluster secret of a server without `--role`. `program_pages`: unmaps the code of the start.
+//! - `compose`: the credentials that the containers of compose.yaml share.
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
 //! - `supervisor`: the main process of the systemd units, which restarts a server. `reload`: gives it new settings.
 //! - `healthcheck`: the command that asks a running node for its health. `recover`: the one for a cluster without a majority.
 
+pub(crate) mod compose;
 pub mod controller;
 mod greeting;
 pub mod healthcheck;

@@ -1,6 +1,5 @@
 //! The cluster secret of a server without `--role`. The server makes it at its first start, unless a restore has brought one.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -16,14 +15,18 @@ pub fn ensure(data_dir: &Path) -> Result<PathBuf> {
         data_dir.display()
     );
     let path = data_dir.join(SECRET_FILE);
-    let create = || -> io::Result<()> {
-        let mut random = [0; 32];
-        // Up to 256 bytes are never a partial read (getrandom(2)).
-        getrandom(&mut random, GetRandomFlags::empty())?;
-        NewFile::write(&path, format!("{}\n", hex::encode(random)).as_bytes())
-    };
     if !path.try_exists().with_context(|| format!("can't read {}", path.display()))? {
-        create().with_context(|| format!("can't create {}", path.display()))?;
+        create(&path)?;
     }
     Ok(path)
+}
+
+/// Writes a random secret into a file, and returns it.
+pub fn create(path: &Path) -> Result<String> {
+    let mut random = [0; 32];
+    // Up to 256 bytes are never a partial read (getrandom(2)).
+    getrandom(&mut random, GetRandomFlags::empty()).context("can't get random bytes")?;
+    let secret = hex::encode(random);
+    NewFile::write(path, format!("{secret}\n").as_bytes()).with_context(|| format!("can't create {}", path.display()))?;
+    Ok(secret)
 }

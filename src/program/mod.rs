@@ -33,6 +33,13 @@ pub fn main() -> ExitCode {
         // SAFETY: the process has only one thread so far.
         unsafe { std::env::set_var(name, value) };
     }
+    #[cfg(target_os = "linux")]
+    if let Some(dir) = crate::node::compose::dir() {
+        for (name, file) in crate::node::compose::default_variables(&dir) {
+            // SAFETY: the process still has only one thread.
+            unsafe { std::env::set_var(name, file) };
+        }
+    }
     match completion::answer(cli::Cli::command) {
         Ok(false) => {}
         Ok(true) => return ExitCode::SUCCESS,

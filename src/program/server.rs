@@ -7,8 +7,9 @@ use clap::Parser;
 
 use crate::cli;
 use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
-use crate::node::{controller, healthcheck, recover, reload, setup, standalone, supervisor, worker};
+use crate::node::{compose, controller, healthcheck, recover, reload, setup, standalone, supervisor, worker};
 pub use crate::restore::command::run as restore;
+use crate::variables::value_of;
 use chrono_flow_agent::{guardian, http_request};
 use chrono_flow_model::text::visible;
 use chrono_flow_platform::os::{memory, privacy};
@@ -29,12 +30,11 @@ pub fn run_child() -> Option<ExitCode> {
 
 pub fn run() -> ExitCode {
     let is_first = |word: &str| std::env::args_os().nth(1).is_some_and(|arg| arg == word);
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let secrets = Secrets {
-        cluster_secret: variable(CLUSTER_SECRET_VARIABLE),
-        invitation: variable(INVITATION_VARIABLE),
-        database_url: variable(DATABASE_URL_VARIABLE),
-        database_password: variable(DATABASE_PASSWORD_VARIABLE),
+        cluster_secret: value_of(CLUSTER_SECRET_VARIABLE),
+        invitation: value_of(INVITATION_VARIABLE),
+        database_url: value_of(DATABASE_URL_VARIABLE),
+        database_password: value_of(DATABASE_PASSWORD_VARIABLE),
     };
     // Must come before the umask changes, because commands get the original one.
     if is_first("supervise") || is_first("reload") {
@@ -78,6 +78,13 @@ pub fn run() -> ExitCode {
         log::info!("this is a slow build for trying Chrono-Flow. For real work, install it: cargo install --locked --path .");
     }
     notice.inspect(|notice| log::info!("{notice}"));
+    let compose_dir = compose::dir();
+    if let Some(dir) = &compose_dir
+        && let Err(error) = compose::prepare(dir, &config)
+    {
+        log::error!("{error:#}");
+        return ExitCode::FAILURE;
+    }
     if !matches!(config, Config::Worker(_)) {
         memory::prefer_speed();
     }
@@ -85,7 +92,7 @@ pub fn run() -> ExitCode {
         Config::Standalone(config) => standalone::run_with_extras(config, extras),
         Config::Controller(config) => {
             config.database.warnings().iter().for_each(|warning| log::warn!("{warning}"));
-            controller::run(config)
+            controller::run_in_compose(config, compose_dir)
         }
         Config::Worker(config) => worker::run_with_extras(config, extras),
     };

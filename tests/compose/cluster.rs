@@ -47,7 +47,9 @@ impl Cluster {
         assert!(root.join("target/image").exists(), "the image is missing: run tests/compose/image");
         let status = Command::new("cp").arg("-a").args(NEEDED.iter().map(|name| root.join(name))).arg(place.path()).status();
         assert!(status.expect("cp").success());
-        std::fs::copy(root.join("tests/compose/override.yaml"), place.path().join("override.yaml")).expect("the override");
+        for name in ["override.yaml", "release-4.yaml"] {
+            std::fs::copy(root.join("tests/compose").join(name), place.path().join(name)).expect(name);
+        }
         let witness_dir = place.path().join("witness.d");
         std::fs::create_dir(&witness_dir).expect("a folder");
         for (path, mode) in [(place.path(), 0o755), (&witness_dir, 0o777)] {
@@ -63,22 +65,26 @@ impl Cluster {
         .map(|(name, value)| (name.to_owned(), value));
         let mut shell = Shell::at(place.path(), &env);
         // Containers of an earlier run that was killed.
-        let _ = shell.run("touch .env && docker compose --profile more-workers down -v --remove-orphans; rm .env");
+        let _ = shell.run("docker compose --profile more-workers down -v --remove-orphans");
         Cluster { witness: Witness::new(&witness_dir), workers: BTreeMap::new(), shell, _place: place }
     }
 
     /// Starts everything with `workers` workers, and waits until it is ready.
     pub fn start(workers: u32) -> Cluster {
         let mut cluster = Cluster::prepare();
-        cluster.shell("scripts/make-env");
+        cluster.start_with(workers);
+        cluster
+    }
+
+    /// Like `start`, in a folder that is prepared already.
+    pub fn start_with(&mut self, workers: u32) {
         let names: Vec<String> = (1..=workers).map(|number| format!("chrono-worker-{number}")).collect();
-        cluster.shell(&format!(
+        self.shell(&format!(
             "docker compose up --build -d chrono-controller-1 chrono-controller-2 chrono-controller-3 {}",
             names.join(" ")
         ));
-        cluster.workers = names.into_iter().map(|name| (name.clone(), Container(name))).collect();
-        cluster.wait_ready();
-        cluster
+        self.workers = names.into_iter().map(|name| (name.clone(), Container(name))).collect();
+        self.wait_ready();
     }
 
     #[track_caller]

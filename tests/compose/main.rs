@@ -3,6 +3,7 @@
 //!
 //! - `walk` runs the commands of docs/compose.md.
 //! - `one_container` runs the examples that need Docker or root.
+//! - `secrets` starts the stack with and without `.env`, and upgrades one that began with `release-4.yaml`, the file of that release.
 //! - `faults` stops, kills, disconnects and recreates containers under load.
 //! - `cluster` is a fresh copy of the repository with its containers. `override.yaml` adds the folder of the witness.
 //! - `image` builds the image. By default, it has the program of the other tests, and does not compile it again.
@@ -13,6 +14,7 @@
 mod cluster;
 mod faults;
 mod one_container;
+mod secrets;
 mod shell;
 mod walk;
 

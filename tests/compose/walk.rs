@@ -26,8 +26,6 @@ fn the_tour_of_the_documents_works_to_the_letter() {
     let mut cluster = Cluster::prepare();
     let blocks = blocks("docs/compose.md", "sh");
     assert!(blocks.len() >= 6, "{blocks:#?}");
-    let missing = cluster.shell.run("docker compose up -d").expect_err("there are no secrets yet");
-    assert!(missing.contains("run scripts/make-env first"), "{missing}");
     let (last, others) = blocks.split_last().expect("blocks");
     for block in others {
         if is_look(block) {
@@ -49,7 +47,9 @@ fn the_tour_of_the_documents_works_to_the_letter() {
     eventually("all five containers are healthy", || (health("healthy") == 5).then_some(()));
     cluster.check_one_leader_a_term();
     assert_eq!(cluster.api().get("/invitations").expect(200)[0]["joined"][0], "worker-1");
-    assert!(!docker(&["inspect", "chrono-worker-1"]).contains("CLUSTER_SECRET"));
+    let worker = docker(&["inspect", "chrono-worker-1"]);
+    assert!(!worker.contains("CLUSTER_SECRET"));
+    assert!(!worker.contains("no-new-privileges"), "with Docker from a snap, no container would start");
     let builds = cluster.shell("docker compose --profile more-workers config | grep -c ' build:'");
     assert_eq!(builds.trim(), "1", "parallel builds of one tag can fail");
     let lines = cluster.shell("docker compose logs | grep LEADER");

@@ -16,13 +16,14 @@ mod gate;
 pub(super) mod workers;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
@@ -30,12 +31,12 @@ use uuid::Uuid;
 use crate::config::ControllerConfig;
 use crate::node::self_check::{NodeFiles, SelfCheck};
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, take_data_dir};
-use crate::node::supervisor;
+use crate::node::{compose, supervisor};
 use crate::upgrade;
 use chrono_flow_consensus::peers::founding::{self, Founding};
 use chrono_flow_consensus::peers::{PeerCalls, PeerLinks};
 use chrono_flow_consensus::{self as consensus, Handle, NodeConfig, PeerQueues};
-use chrono_flow_driver::{self as driver, Machine};
+use chrono_flow_driver::{self as driver, EngineHandle, Machine};
 use chrono_flow_engine::api::EngineSlot;
 use chrono_flow_http as http;
 use chrono_flow_ledger::Reply;
@@ -65,12 +66,17 @@ const STORE_SAID_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: ControllerConfig) -> Result<()> {
+    run_in_compose(config, None)
+}
+
+/// Like `run`. With the folder of a Compose stack, controller 1 also invites the workers.
+pub(crate) fn run_in_compose(config: ControllerConfig, compose_dir: Option<PathBuf>) -> Result<()> {
     // Each worker has three connections, and a controller starts no command that could inherit the limit.
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current != maximum {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
-    block_on(serve(config))
+    block_on(serve(config, compose_dir))
 }
 
 /// `chrono-flow migrate`. Returns a message about the result.
@@ -106,6 +112,7 @@ struct Surroundings {
 
 /// The parts that exist when the controller is ready.
 struct Running {
+    engine: EngineHandle,
     node: Handle<Vec<Reply>>,
     tasks: Vec<JoinHandle<()>>,
     shutdown: Shutdown,
@@ -115,7 +122,7 @@ struct Running {
     _stepping_down: AbortOnDropHandle<()>,
 }
 
-async fn serve(config: ControllerConfig) -> Result<()> {
+async fn serve(config: ControllerConfig, compose_dir: Option<PathBuf>) -> Result<()> {
     let _lock = take_data_dir(&config.data_dir)?;
     let mut signals = Signals::listen()?;
     let secret = cluster_secret(&config.cluster_secret)?;
@@ -170,7 +177,14 @@ async fn serve(config: ControllerConfig) -> Result<()> {
         Some(Err(error)) => Err(error),
         Some(Ok(mut running)) => {
             supervisor::say_ready();
+            let mut inviting = JoinSet::new();
+            if let Some(dir) = compose_dir
+                && compose::is_writer(&surroundings.config)
+            {
+                inviting.spawn(compose::invitation::provide(dir, running.engine.clone()));
+            }
             let ended = running.until_stop(&mut signals).await;
+            inviting.abort_all();
             running.stop(&stop_http, ended.is_ok()).await;
             ended
         }
@@ -237,9 +251,9 @@ impl Surroundings {
         let watching = AbortOnDropHandle::new(tokio::spawn(watching));
         // The thread of the peers goes on when those of the engine stand still.
         let stepping_down = AbortOnDropHandle::new(self.gate.thread.spawn(engine.clone().step_down_if_stuck()));
-        self.slot.fill(Arc::new(engine));
+        self.slot.fill(Arc::new(engine.clone()));
         give_back_memory();
-        Ok(Running { node, tasks, shutdown, _links: links, _watching: watching, _stepping_down: stepping_down })
+        Ok(Running { engine, node, tasks, shutdown, _links: links, _watching: watching, _stepping_down: stepping_down })
     }
 
     /// The directory is empty: founds the cluster together with the others, or joins the existing one (PROTOCOL G1).

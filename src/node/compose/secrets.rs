@@ -1,0 +1,86 @@
+//! The secrets of a Compose stack. Each comes either from `.env`, or from the stack itself, which makes it at its first start.
+//!
+//! Invariant: a secret that the stack has made is never overwritten, because the volume has its only copy.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+
+use crate::config::{CLUSTER_SECRET_VARIABLE, ControllerConfig, DATABASE_PASSWORD_VARIABLE};
+use crate::node::own_secret;
+use crate::variables::value_of;
+use chrono_flow_api::backup::NewFile;
+
+const FOLDER: &str = "secrets";
+/// The file for `POSTGRES_PASSWORD_FILE`. It has a copy of the password in use, which may come from `.env`.
+const FOR_POSTGRES: &str = "postgres-password";
+
+#[derive(Clone, Copy)]
+pub struct Secret {
+    pub variable: &'static str,
+    file_name: &'static str,
+}
+
+const CLUSTER_SECRET: Secret = Secret { variable: CLUSTER_SECRET_VARIABLE, file_name: "cluster-secret" };
+const DATABASE_PASSWORD: Secret = Secret { variable: DATABASE_PASSWORD_VARIABLE, file_name: "database-password" };
+pub const ALL: [Secret; 2] = [CLUSTER_SECRET, DATABASE_PASSWORD];
+
+impl Secret {
+    pub fn file(self, dir: &Path) -> PathBuf {
+        dir.join(FOLDER).join(self.file_name)
+    }
+
+    /// The value that the user has set, in the variable or in a file of their own.
+    fn given_value(self, dir: &Path) -> Result<Option<String>> {
+        match value_of(&format!("{}_FILE", self.variable)).map(PathBuf::from) {
+            Some(file) if file != self.file(dir) => read(&file).map(Some),
+            _ => Ok(value_of(self.variable)),
+        }
+    }
+
+    /// The value that the stack has made.
+    fn own_value(self, dir: &Path) -> Result<Option<String>> {
+        let file = self.file(dir);
+        if file.try_exists().with_context(|| format!("can't read {}", file.display()))? { read(&file).map(Some) } else { Ok(None) }
+    }
+
+    /// Returns the value for this controller. Controller 1 of a new stack makes it, unless `.env` has one.
+    fn settle(self, dir: &Path, controller: &ControllerConfig) -> Result<String> {
+        let variable = self.variable;
+        match (self.given_value(dir)?, self.own_value(dir)?) {
+            (Some(given), Some(own)) if given != own => bail!(
+                "{variable} is set, but this stack has made its own at its first start. Remove the variable from .env and from your \
+                 shell. To begin anew with it, delete all jobs and history: docker compose down -v"
+            ),
+            (Some(value), _) | (None, Some(value)) => return Ok(value),
+            (None, None) => {}
+        }
+        if controller.data_dir.join("raft").exists() {
+            bail!(
+                "{variable} is missing, but this stack already has data. Restore the file .env beside compose.yaml. If it never had one, \
+                 restore the volume `secrets`. To begin anew, delete all jobs and history: docker compose down -v"
+            );
+        }
+        if !super::is_writer(controller) {
+            bail!("{variable} is missing. Start controller 1 first, which makes it");
+        }
+        let value = own_secret::create(&self.file(dir))?;
+        log::info!("this stack has made its own {}. The volume `secrets` keeps it", self.file_name.replace('-', " "));
+        Ok(value)
+    }
+}
+
+pub fn prepare(dir: &Path, controller: &ControllerConfig) -> Result<()> {
+    CLUSTER_SECRET.settle(dir, controller)?;
+    let password = DATABASE_PASSWORD.settle(dir, controller)?;
+    if super::is_writer(controller) {
+        let file = dir.join(FOLDER).join(FOR_POSTGRES);
+        NewFile::write(&file, password.as_bytes()).with_context(|| format!("can't write {}", file.display()))?;
+    }
+    Ok(())
+}
+
+fn read(file: &Path) -> Result<String> {
+    let text = std::fs::read_to_string(file).with_context(|| format!("can't read {}", file.display()))?;
+    Ok(text.trim_end().to_owned())
+}
