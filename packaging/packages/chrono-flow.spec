@@ -1,4 +1,4 @@
-# Builds the .rpm from the files in %%{tree}. scripts/release prepares them, and also defines %%{version} and %%{scripts}.
+# Builds the .rpm from the files in %%{tree}. packaging/release/packages prepares them, and also defines %%{version} and %%{scripts}.
 Name: chrono-flow
 Version: %{version}
 Release: 1

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes an SBOM of the program (CycloneDX, JSON), and the licences of all its crates.
 
-    packaging/packages/crates.py TARGET SBOM LICENCES      for this target, such as x86_64-unknown-linux-gnu
+    packaging/packages/crates.py TARGET,… SBOM LICENCES    for these targets, such as x86_64-unknown-linux-gnu
 
 It needs the crates' sources, which cargo gets if they are missing. Nothing is compiled. SOURCE_DATE_EPOCH is the date of the SBOM.
 """
@@ -91,8 +91,8 @@ def licences(packages):
 
 
 def main():
-    target, sbom_file, licences_file = sys.argv[1:]
-    command = ["cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={target}"]
+    targets, sbom_file, licences_file = sys.argv[1:]
+    command = ["cargo", "metadata", "--locked", "--format-version=1", *(f"--filter-platform={target}" for target in targets.split(","))]
     metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     links = linked(metadata)
     packages = {package["id"]: package for package in metadata["packages"] if package["id"] in links}
