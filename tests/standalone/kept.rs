@@ -149,6 +149,21 @@ fn nothing_is_left_if_no_server_returns_and_a_late_one_still_gets_the_results() 
     assert!(error.to_string().contains("did not return within --keep-runs-s"), "{error}");
 }
 
+/// A forced power-off sends SIGTERM to all processes, and then waits for them.
+#[test]
+fn a_guardian_that_gets_sigterm_ends_with_its_last_command_and_leaves_the_result() {
+    let place = Place::new();
+    let mut server = place.start_with(&["--keep-runs-s", "600"], &[]);
+    let run = LongRun::start(&server.api(), "await go; echo done; exit 3", json!({}));
+    server.hand_over();
+    kill_process(guardian(&place), Signal::TERM).unwrap();
+    run.allow("go");
+    wait_gone(guardian(&place));
+    let server = place.start();
+    assert_eq!(run.wait_state(&server.api(), "failed")["exit_code"], 3);
+    assert_eq!(server.api().output(&run.id), "done\n");
+}
+
 #[test]
 fn a_server_that_keeps_failing_at_its_start_does_not_renew_the_wait() {
     let (place, flags) = (Place::new(), ["--keep-runs-s", "3"]);

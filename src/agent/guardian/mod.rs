@@ -16,8 +16,8 @@
 //! - **Rights.** Commands can't read this process, and gain rights only if [`Setuid`] allows it. If they run as other users, only the
 //!   guardian can change the user. It follows only the rules in its arguments, not the agent.
 //! - **Two notices for the end of a run:** first its main process has ended, later all its processes are gone (`runs`).
-//! - Deadlines use CLOCK_BOOTTIME. Signals from a terminal or a service manager don't affect the guardian. It ends only with its
-//!   connection.
+//! - Deadlines use CLOCK_BOOTTIME. Signals from a terminal or a service manager don't end the guardian or its runs. It ends only
+//!   after its connection.
 //!
 //! Not here: the agent decides when a run starts and how long it may take, reads its output, and keeps the journal. If somebody kills the
 //! guardian together with its keepers, the fence is gone. A restarted agent then uses [`kill_leftover`].

@@ -17,7 +17,7 @@ use chrono_flow_platform::os::clock::boottime_ms;
 use super::frames::{Inbox, Outbox, Received, breach};
 use super::handover::{KeptOrder, KeptReport, VERSION};
 use super::kept::{Entry, Kept};
-use super::signals::ChildEnds;
+use super::signals::{ChildEnds, has_got_sigterm};
 use super::supervisor::{Next, Supervisor};
 
 /// The timeout of poll stands still while the machine is suspended, so it must be short.
@@ -63,7 +63,9 @@ pub(super) fn serve(supervisor: &mut Supervisor, child_ends: &ChildEnds, listene
         if kept.runs.is_empty() || is_alone && kept.keep_ms == 0 {
             return Ok(());
         }
-        if is_alone && retired.stop_at_boot_ms.is_none() && kept.runs.values().all(Entry::is_over) {
+        // A power-off sends SIGTERM to all processes, and waits for them. No worker will come then.
+        let expects_worker = retired.stop_at_boot_ms.is_some() && !has_got_sigterm();
+        if is_alone && !expects_worker && kept.runs.values().all(Entry::is_over) {
             return write_results(kept, results);
         }
         retired.wait()?;

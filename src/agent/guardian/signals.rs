@@ -48,6 +48,13 @@ impl ChildEnds {
     }
 }
 
+/// Whether this process has got SIGTERM at any time. The signal stays pending, because it is blocked.
+pub(super) fn has_got_sigterm() -> bool {
+    let mut pending = MaybeUninit::uninit();
+    // SAFETY: the set is read only if the first call has filled it.
+    unsafe { libc::sigpending(pending.as_mut_ptr()) == 0 && libc::sigismember(pending.as_ptr(), libc::SIGTERM) == 1 }
+}
+
 impl AsFd for ChildEnds {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.fd.as_fd()
