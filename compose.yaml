@@ -48,6 +48,7 @@ services:
     container_name: chrono-controller-1
     build: .
     depends_on: []
+    healthcheck: { test: [CMD, chrono-flow, healthcheck], interval: 2s, timeout: 5s, start_period: 30s }
     environment: { <<: *controller-environment, CHRONO_FLOW_NODE_ID: "1" }
     ports: ["127.0.0.1:8080:8080"]
     volumes: ["controller-1:/var/lib/chrono-flow", "secrets:/compose/secrets", "invitation:/compose/invitation"]
