@@ -92,7 +92,7 @@ services:
     container_name: chrono-postgres
     image: postgres:15-bookworm
     stop_grace_period: 60s
-    depends_on: { chrono-controller-1: { condition: service_healthy } }
+    depends_on: { chrono-controller-1: { condition: service_healthy } } # It writes the file with the password.
     environment: { POSTGRES_USER: chrono_flow, POSTGRES_DB: chrono_flow, POSTGRES_PASSWORD_FILE: /secrets/postgres-password }
     volumes: ["postgres:/var/lib/postgresql/data", "secrets:/secrets:ro"]
     healthcheck: { test: pg_isready -q -h 127.0.0.1 -U chrono_flow, interval: 2s, timeout: 5s, retries: 30 }

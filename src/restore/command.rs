@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::cli::client::Restore;
 use crate::config::{DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, Secrets};
 use crate::restore::{Destination, Options, Verified};
+use crate::variables::value_of;
 use chrono_flow_api::backup::Unfinished;
 use chrono_flow_client::backup::summary;
 use chrono_flow_client::failure::{Failure, Outcome};
@@ -86,8 +87,7 @@ fn about_unfinished(work: &Unfinished) -> String {
 
 fn destination(command: &Restore) -> Result<Option<Destination>, Failure> {
     let Some(secret_file) = command.cluster_secret_file.clone() else { return Ok(command.data_dir.clone().map(Destination::DataDir)) };
-    let [database_url, database_password] =
-        [DATABASE_URL_VARIABLE, DATABASE_PASSWORD_VARIABLE].map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+    let [database_url, database_password] = [DATABASE_URL_VARIABLE, DATABASE_PASSWORD_VARIABLE].map(value_of);
     let settings = command.database.clone().config(Secrets { database_url, database_password, ..Secrets::default() });
     let settings = settings.map_err(Failure::Usage)?;
     warn(&settings.warnings());

@@ -79,11 +79,14 @@ fn a_stack_with_env_upgrades_node_by_node_and_says_if_it_has_lost_that_file() {
 
 #[test]
 #[ignore = "needs Docker"]
-fn a_new_stack_uses_the_secrets_of_env() {
+fn a_new_stack_uses_the_secrets_of_env_and_makes_none_for_a_replaced_controller() {
     let mut cluster = Cluster::prepare();
     cluster.shell("scripts/make-env");
     cluster.start_with(1);
     assert_eq!(in_controller("ls /compose/secrets"), "postgres-password\n");
     let sign_in = "docker exec -e PGPASSWORD=$CHRONO_FLOW_DATABASE_PASSWORD chrono-postgres psql -h chrono-postgres -U chrono_flow -l";
     cluster.shell(&format!("(. ./.env && {sign_in})"));
+
+    cluster.shell("docker compose down && docker volume rm chrono-flow-test_controller-1 && rm .env");
+    check_refused(&mut cluster, "Restore the file .env");
 }

@@ -12,10 +12,10 @@ eventually() {
   done
 }
 
-# Succeeds if a command prints a text, whatever its exit code.
+# Succeeds if a command succeeds, and prints a text.
 prints() {
   local text=$1 output
-  output=$("${@:2}" 2>&1) || true
+  output=$("${@:2}" 2>&1) || { echo "'${*:2}' has failed: $output" >&2 && return 1; }
   [[ $output == *"$text"* ]] || { echo "'${*:2}' does not print '$text', but: $output" >&2 && return 1; }
 }
 

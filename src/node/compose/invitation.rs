@@ -17,7 +17,8 @@ use chrono_flow_model::{Invitation, WorkerId};
 const WORKERS: &str = "worker-*";
 const USES: u32 = 1_000;
 const VALID_MS: i64 = 3_650 * 86_400_000;
-const RETRY_AFTER: Duration = Duration::from_millis(200);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 pub fn file(dir: &Path) -> PathBuf {
     dir.join("invitation/invitation")
@@ -45,16 +46,18 @@ pub async fn provide(dir: PathBuf, engine: EngineHandle) {
     let mut logged = String::new();
     while !file(&dir).exists() {
         // This fails while there is no leader, which needs no warning.
-        if engine.catch_up().await
-            && let Err(error) = invite(&dir, &engine).await
-        {
+        if !engine.catch_up().await {
+            tokio::time::sleep(LOOK_EVERY).await;
+            continue;
+        }
+        if let Err(error) = invite(&dir, &engine).await {
             let warning = format!("can't invite the workers yet: {error:#}");
             if warning != logged {
                 log::warn!("{warning}");
                 logged = warning;
             }
+            tokio::time::sleep(RETRY_AFTER).await;
         }
-        tokio::time::sleep(RETRY_AFTER).await;
     }
 }
 
@@ -85,6 +88,6 @@ pub fn wait(dir: &Path, worker: &WorkerConfig) {
     }
     log::info!("waiting for an invitation from chrono-controller-1");
     while !file.exists() {
-        std::thread::sleep(RETRY_AFTER);
+        std::thread::sleep(LOOK_EVERY);
     }
 }

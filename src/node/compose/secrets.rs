@@ -6,14 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::config::{CLUSTER_SECRET_VARIABLE, ControllerConfig, DATABASE_PASSWORD_VARIABLE};
+use crate::config::{CLUSTER_SECRET_VARIABLE, ControllerConfig, DATABASE_PASSWORD_VARIABLE, SecretConfig};
 use crate::node::own_secret;
-use crate::variables::value_of;
 use chrono_flow_api::backup::NewFile;
 
-const FOLDER: &str = "secrets";
 /// The file for `POSTGRES_PASSWORD_FILE`. It has a copy of the password in use, which may come from `.env`.
-const FOR_POSTGRES: &str = "postgres-password";
+const FOR_POSTGRES: &str = "secrets/postgres-password";
 
 #[derive(Clone, Copy)]
 pub struct Secret {
@@ -27,14 +25,15 @@ pub const ALL: [Secret; 2] = [CLUSTER_SECRET, DATABASE_PASSWORD];
 
 impl Secret {
     pub fn file(self, dir: &Path) -> PathBuf {
-        dir.join(FOLDER).join(self.file_name)
+        dir.join("secrets").join(self.file_name)
     }
 
-    /// The value that the user has set, in the variable or in a file of their own.
-    fn given_value(self, dir: &Path) -> Result<Option<String>> {
-        match value_of(&format!("{}_FILE", self.variable)).map(PathBuf::from) {
-            Some(file) if file != self.file(dir) => read(&file).map(Some),
-            _ => Ok(value_of(self.variable)),
+    /// The value that the user has set, as text or in a file of their own.
+    fn given_value(self, dir: &Path, source: &SecretConfig) -> Result<Option<String>> {
+        match source {
+            SecretConfig::Text(text) => Ok(Some(text.clone())),
+            SecretConfig::File(file) if *file != self.file(dir) => read(file).map(Some),
+            SecretConfig::File(_) | SecretConfig::None => Ok(None),
         }
     }
 
@@ -45,17 +44,19 @@ impl Secret {
     }
 
     /// Returns the value for this controller. Controller 1 of a new stack makes it, unless `.env` has one.
-    fn settle(self, dir: &Path, controller: &ControllerConfig) -> Result<String> {
+    fn settle(self, dir: &Path, source: &SecretConfig, controller: &ControllerConfig) -> Result<String> {
         let variable = self.variable;
-        match (self.given_value(dir)?, self.own_value(dir)?) {
+        match (self.given_value(dir, source)?, self.own_value(dir)?) {
             (Some(given), Some(own)) if given != own => bail!(
-                "{variable} is set, but this stack has made its own at its first start. Remove the variable from .env and from your \
-                 shell. To begin anew with it, delete all jobs and history: docker compose down -v"
+                "{variable} is set, but this stack has made its own at its first start, in {}. Remove the variable from .env and from \
+                 your shell. To begin anew with it, delete all jobs and history: docker compose down -v",
+                self.file(dir).display()
             ),
             (Some(value), _) | (None, Some(value)) => return Ok(value),
             (None, None) => {}
         }
-        if controller.data_dir.join("raft").exists() {
+        // A stack of an older release has only the first sign, and a controller with a new volume only the second.
+        if controller.data_dir.join("raft").exists() || dir.join(FOR_POSTGRES).exists() {
             bail!(
                 "{variable} is missing, but this stack already has data. Restore the file .env beside compose.yaml. If it never had one, \
                  restore the volume `secrets`. To begin anew, delete all jobs and history: docker compose down -v"
@@ -71,10 +72,15 @@ impl Secret {
 }
 
 pub fn prepare(dir: &Path, controller: &ControllerConfig) -> Result<()> {
-    CLUSTER_SECRET.settle(dir, controller)?;
-    let password = DATABASE_PASSWORD.settle(dir, controller)?;
+    CLUSTER_SECRET.settle(dir, &controller.cluster_secret, controller)?;
+    let password_source = match (&controller.database.password_file, &controller.database.password) {
+        (Some(file), _) => SecretConfig::File(file.clone()),
+        (None, Some(text)) => SecretConfig::Text(text.clone()),
+        (None, None) => SecretConfig::None,
+    };
+    let password = DATABASE_PASSWORD.settle(dir, &password_source, controller)?;
     if super::is_writer(controller) {
-        let file = dir.join(FOLDER).join(FOR_POSTGRES);
+        let file = dir.join(FOR_POSTGRES);
         NewFile::write(&file, password.as_bytes()).with_context(|| format!("can't write {}", file.display()))?;
     }
     Ok(())

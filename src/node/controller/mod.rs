@@ -23,7 +23,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
@@ -177,14 +177,14 @@ async fn serve(config: ControllerConfig, compose_dir: Option<PathBuf>) -> Result
         Some(Err(error)) => Err(error),
         Some(Ok(mut running)) => {
             supervisor::say_ready();
-            let mut inviting = JoinSet::new();
+            let mut inviting = None;
             if let Some(dir) = compose_dir
                 && compose::is_writer(&surroundings.config)
             {
-                inviting.spawn(compose::invitation::provide(dir, running.engine.clone()));
+                inviting = Some(AbortOnDropHandle::new(tokio::spawn(compose::invitation::provide(dir, running.engine.clone()))));
             }
             let ended = running.until_stop(&mut signals).await;
-            inviting.abort_all();
+            drop(inviting);
             running.stop(&stop_http, ended.is_ok()).await;
             ended
         }
