@@ -2,8 +2,6 @@
 //!
 //! - `secrets`: the cluster secret and the password of the database. Workers don't mount this volume.
 //! - `invitation`: lets the workers join.
-//!
-//! Only controller 1 writes to the volumes.
 
 pub mod invitation;
 mod secrets;
@@ -12,11 +10,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::config::{Config, ControllerConfig, INVITATION_VARIABLE};
+use crate::config::{Config, INVITATION_VARIABLE};
 use crate::variables::{COMPOSE_DIR_VARIABLE, value_of};
-use chrono_flow_model::NodeId;
 
-const WRITER: NodeId = 1;
+pub use secrets::is_writer;
 
 /// None outside of Compose.
 pub fn dir() -> Option<PathBuf> {
@@ -55,8 +52,4 @@ pub fn prepare(dir: &Path, config: &Config) -> Result<()> {
         Config::Worker(worker) => invitation::wait(dir, worker),
     }
     Ok(())
-}
-
-pub fn is_writer(controller: &ControllerConfig) -> bool {
-    controller.node_id == WRITER
 }

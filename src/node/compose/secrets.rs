@@ -62,13 +62,18 @@ impl Secret {
                  restore the volume `secrets`. To begin anew, delete all jobs and history: docker compose down -v"
             );
         }
-        if !super::is_writer(controller) {
+        if !is_writer(controller) {
             bail!("{variable} is missing. Start controller 1 first, which makes it");
         }
         let value = own_secret::create(&self.file(dir))?;
         log::info!("this stack has made its own {}. The volume `secrets` keeps it", self.file_name.replace('-', " "));
         Ok(value)
     }
+}
+
+/// Only controller 1 writes to the volumes.
+pub fn is_writer(controller: &ControllerConfig) -> bool {
+    controller.node_id == 1
 }
 
 pub fn prepare(dir: &Path, controller: &ControllerConfig) -> Result<()> {
@@ -79,7 +84,7 @@ pub fn prepare(dir: &Path, controller: &ControllerConfig) -> Result<()> {
         (None, None) => SecretConfig::None,
     };
     let password = DATABASE_PASSWORD.settle(dir, &password_source, controller)?;
-    if super::is_writer(controller) {
+    if is_writer(controller) {
         let file = dir.join(FOR_POSTGRES);
         NewFile::write(&file, password.as_bytes()).with_context(|| format!("can't write {}", file.display()))?;
     }
