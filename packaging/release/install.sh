@@ -21,16 +21,26 @@ read_options() {
   folder=
   while [ "$#" -gt 0 ]; do
     case $1 in
-      --to) folder=${2:?--to needs a folder} && shift ;;
-      --from) downloads=${2:?--from needs a URL} && shift ;;
+      --to)
+        [ -n "${2:-}" ] || fail "--to needs a folder"
+        folder=$2 && shift
+        ;;
+      --from)
+        [ -n "${2:-}" ] || fail "--from needs a URL"
+        downloads=$2 && shift
+        ;;
       -h | --help) usage && exit ;;
       *) echo "error: unknown option $1" >&2 && usage >&2 && exit 2 ;;
     esac
     shift
   done
   [ -n "$downloads" ] || fail "this script was made without an address. Name the folder with the files of the release: --from URL"
-  if [ -n "$folder" ]; then return; fi
-  if [ "$(id -u)" = 0 ]; then folder=/usr/local/bin; else folder=$HOME/.local/bin; fi
+  case $folder in
+    '') if [ "$(id -u)" = 0 ]; then folder=/usr/local/bin; else folder=$HOME/.local/bin; fi ;;
+    /*) ;;
+    \~/*) folder=$HOME/${folder#??} ;;
+    *) folder=$PWD/$folder ;;
+  esac
 }
 
 choose_archive() {
@@ -87,9 +97,9 @@ main() {
   mv -fT "$work/chrono-flow" "$program"
   if [ -n "$previous" ]; then
     echo "Replaced $previous by $version in $folder. A server that is running keeps its version until you restart it."
-    echo "To upgrade the service: sudo $program service install"
+    echo "If you have installed the service, upgrade it too: sudo \"$program\" service install"
   else
-    echo "Installed chrono-flow $version in $folder. To start a server: $program"
+    echo "Installed chrono-flow $version in $folder. To start a server: \"$program\""
   fi
   if [ "$(command -v chrono-flow || true)" != "$program" ]; then
     echo "To call it by its name, add this to your shell's profile: export PATH=\"$folder:\$PATH\""

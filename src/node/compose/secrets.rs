@@ -12,6 +12,8 @@ use chrono_flow_api::backup::NewFile;
 
 /// The file for `POSTGRES_PASSWORD_FILE`. It has a copy of the password in use, which may come from `.env`.
 const FOR_POSTGRES: &str = "secrets/postgres-password";
+/// Without the profile, further workers would keep the data of the old cluster.
+const DELETE_ALL: &str = "docker compose --profile more-workers down -v";
 
 #[derive(Clone, Copy)]
 pub struct Secret {
@@ -49,7 +51,7 @@ impl Secret {
         match (self.given_value(dir, source)?, self.own_value(dir)?) {
             (Some(given), Some(own)) if given != own => bail!(
                 "{variable} is set, but this stack has made its own at its first start, in {}. Remove the variable from .env and from \
-                 your shell. To begin anew with it, delete all jobs and history: docker compose down -v",
+                 your shell. To begin anew with it, delete all jobs and history: {DELETE_ALL}",
                 self.file(dir).display()
             ),
             (Some(value), _) | (None, Some(value)) => return Ok(value),
@@ -59,7 +61,7 @@ impl Secret {
         if controller.data_dir.join("raft").exists() || dir.join(FOR_POSTGRES).exists() {
             bail!(
                 "{variable} is missing, but this stack already has data. Restore the file .env beside compose.yaml. If it never had one, \
-                 restore the volume `secrets`. To begin anew, delete all jobs and history: docker compose down -v"
+                 restore the volume `secrets`. To begin anew, delete all jobs and history: {DELETE_ALL}"
             );
         }
         if !is_writer(controller) {
