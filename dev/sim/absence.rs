@@ -1,6 +1,6 @@
 //! Histories in which a worker is gone for good, and its alarm must outlast the faults of the controllers (PROTOCOL K2).
 
-use chrono_flow_engine::api::{NotificationsApi, NotificationsChange, Requester};
+use chrono_flow_interface::{NotificationsApi, NotificationsChange, Requester};
 use chrono_flow_ledger::{Command, Request, encode_entry};
 use chrono_flow_model::settings::INVITED_WORKER;
 use chrono_flow_model::worker::Stay;

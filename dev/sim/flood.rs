@@ -1,6 +1,6 @@
 //! One team fills all slots with urgent shards, and the leader changes. The others miss no fire (PROTOCOL L3).
 
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::RunState;
 use serde_json::{from_value, json};
 

@@ -1,7 +1,7 @@
 //! A fan-out is half done, and its repair brings another value from the step before it. No later step starts with that (PROTOCOL I5).
 
 use chrono_flow_driver::EngineHandle;
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::{Flow, JobSpec, RepairRequest, Run, RunId, RunState, Values};
 use serde_json::{from_value, json};
 

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::channel;
 
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::{JobSpec, OccurrenceResult, RepairRequest, Values};
 use serde_json::{from_value, json};
 

@@ -1,7 +1,7 @@
 //! Faults in several steps. Each leads to a situation in which only one rule of the protocol prevents the failure. They occur only if a
 //! test asks for them.
 
-use chrono_flow_engine::api::JobChange;
+use chrono_flow_interface::JobChange;
 use chrono_flow_ledger::{Change, Command, decode_entry};
 use chrono_flow_model::{JobId, JobRecord, JobSpec, NodeId, Overlap};
 use chrono_flow_rpc::services::peer::MembersWish;

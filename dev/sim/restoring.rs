@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow_engine::api::Requester as Asker;
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::Requester as Asker;
+use chrono_flow_interface::released::Engine;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::{Reason, Token, Trigger, UnixMs};
 use chrono_flow_rpc::auth::secret::ClusterSecret;

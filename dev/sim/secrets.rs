@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use chrono_flow_engine::api::{JobChange, Requester, RightsApi};
+use chrono_flow_interface::{JobChange, Requester, RightsApi};
 use chrono_flow_model::secrets::{Handed, HandedSecret};
 use chrono_flow_model::{EnvValue, JobId, JobSpec};
 use chrono_flow_rpc::auth::secret::ClusterSecret;

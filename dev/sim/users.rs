@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use chrono_flow_driver::EngineHandle;
-use chrono_flow_engine::api::{JobChange, NotificationsChange, Requester as Asker};
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::{JobChange, NotificationsChange, Requester as Asker};
 use chrono_flow_model::{
     CatchUp, Folder, Job, JobId, JobSpec, NodeId, Notify, OnWorkerLost, Overlap, Pause, Retry, Revision, RunId, RunState, Target,
 };

@@ -39,7 +39,7 @@ const LINES_MAX: usize = 600;
 const COLUMNS_MAX: usize = 140;
 
 /// The parts of pure crates that are not pure. The headers of the crates say so.
-const NOT_PURE: [&str; 2] = ["src/model/testing/", "src/engine/api/"];
+const NOT_PURE: [&str; 1] = ["src/model/testing/"];
 
 /// The files that are called "Pure": by their header, or by that of a module above them.
 fn pure_files(sources: &[Source]) -> Vec<&str> {

@@ -1,6 +1,6 @@
 //! The files of `calendar import`.
 
-use chrono_flow_api::documents::calendars::holidays::{self, Choices};
+use chrono_flow_documents::calendars::holidays::{self, Choices};
 use chrono_flow_model::UnixMs;
 
 pub fn run(bytes: &[u8]) {

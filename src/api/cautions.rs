@@ -7,8 +7,8 @@ use std::fmt::Display;
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_model::{Flow, JobFlow, JobId, JobStep, On, Reason, Run, RunId, RunState, Stage, Step, Trigger, UnixMs, Verdict};
 
-use crate::documents::fields::some_of;
 use crate::resume::{has_lost_parts, parts_done};
+use chrono_flow_model::text::lists::some_of;
 
 pub struct Caution<'a> {
     pub text: String,

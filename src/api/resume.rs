@@ -5,7 +5,7 @@ use std::fmt::Display;
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_model::{Flow, JobId, JobSpec, Occurrence, RunState, Stage, Step, WorkerId};
 
-use crate::documents::fields::some_of;
+use chrono_flow_model::text::lists::some_of;
 
 /// The jobs of at most this many steps are read.
 const STEPS_READ_MAX: usize = 10;

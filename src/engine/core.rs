@@ -15,14 +15,14 @@ use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
 
+use super::fires::NextFires;
+use super::fires::parsed::ParsedJobs;
 use super::gate::{self, Coming, Gate, Leader};
 pub use super::placement::MANUAL_WAIT_MS;
 use super::placement::{self, Fleet, FleetIndex};
 use super::policy::{self, Span};
-use super::release::{self, Releases};
 use super::staging::Staging;
-use super::timers::Timers;
-use super::timers::parsed::ParsedJobs;
+use super::timers::{self, Releases};
 
 /// Approximate limit of fates in one entry.
 pub const FATES_PER_ENTRY_MAX: usize = 10_000;
@@ -81,7 +81,7 @@ pub struct TurnCommands {
 
 pub struct Core {
     settings: Settings,
-    timers: Timers,
+    next_fires: NextFires,
     parsed: ParsedJobs,
     /// Jobs whose waiting fires can be resolved now. `rulings_at` has the instants at which others can.
     rulings: BTreeSet<JobId>,
@@ -113,13 +113,13 @@ pub struct Core {
 
 impl Core {
     pub fn new(settings: Settings, ledger: &Ledger) -> Core {
-        Core::with_timers(settings, Timers::new(ledger), ledger)
+        Core::with_fires(settings, NextFires::new(ledger), ledger)
     }
 
-    fn with_timers(settings: Settings, timers: Timers, ledger: &Ledger) -> Core {
+    fn with_fires(settings: Settings, next_fires: NextFires, ledger: &Ledger) -> Core {
         let mut core = Core {
             settings,
-            timers,
+            next_fires,
             parsed: ParsedJobs::default(),
             rulings: BTreeSet::new(),
             rulings_at: BTreeSet::new(),
@@ -147,11 +147,11 @@ impl Core {
         *self = Core::new(self.settings, ledger);
     }
 
-    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the timers, which every controller has up
+    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the next fires, which every controller has up
     /// to date. So the cost of a takeover depends on the number of open runs, not on the number of jobs.
     pub fn take_over(&mut self, ledger: &Ledger) {
-        let timers = std::mem::take(&mut self.timers);
-        *self = Core::with_timers(self.settings, timers, ledger);
+        let next_fires = std::mem::take(&mut self.next_fires);
+        *self = Core::with_fires(self.settings, next_fires, ledger);
     }
 
     /// Updates the index after commands were applied.
@@ -187,13 +187,13 @@ impl Core {
     pub fn absorb_timers(&mut self, ledger: &Ledger, effects: &[Effect]) {
         for effect in effects {
             if let Effect::Job(id) = *effect {
-                self.timers.refresh(ledger, id);
+                self.next_fires.refresh(ledger, id);
             }
         }
         if effects.contains(&Effect::Calendar) {
-            ledger.jobs_timed_by_calendars().for_each(|job| self.timers.refresh(ledger, job));
+            ledger.jobs_timed_by_calendars().for_each(|job| self.next_fires.refresh(ledger, job));
         }
-        self.timers.advance(ledger);
+        self.next_fires.advance(ledger);
     }
 
     /// A proposal was lost or refused: plans it again.
@@ -259,13 +259,13 @@ impl Core {
             Some(decide) => decide.decision().is_some_and(|decide| decide.part.is_none()),
             None => ledger.has_begun() && ledger.half().is_none() && ledger.watermark() >= beyond,
         };
-        let mut others = Vec::from_iter(release.into_iter().chain(release::forget(ledger, now, self.settings.skew_ms_max)));
+        let mut others = Vec::from_iter(release.into_iter().chain(timers::forget(ledger, now, self.settings.skew_ms_max)));
         self.plan_not_started(ledger, now, &mut others);
         self.plan_rulings(ledger, now, fleet, &mut others);
         self.plan_unassigned(ledger, now, fleet, &mut others);
         let is_new = self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         let leader = Leader { lookahead_ms: self.settings.lookahead_ms, is_new };
-        let coming = Coming { staging: &self.staging, timers: &self.timers };
+        let coming = Coming { staging: &self.staging, next_fires: &self.next_fires };
         others.extend(self.gate.plan(ledger, now, leader, fleet, coming, FATES_PER_ENTRY_MAX));
         TurnCommands { first, takes_changes, others }
     }
@@ -279,12 +279,12 @@ impl Core {
     #[doc(hidden)]
     pub fn wake_times(&self, ledger: &Ledger, planned_at: UnixMs) -> impl Iterator<Item = UnixMs> {
         let ahead = self.settings.lookahead_ms;
-        let timer = self.timers.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
+        let fire = self.next_fires.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
         let ruling = self.rulings_at.first().map(|(at, _)| *at);
         let start = self.unassigned.range((planned_at + ahead + 1, RunId(uuid::Uuid::nil()))..).next().map(|(at, _)| *at - ahead);
         let rest = Some(&self.unassigned_rest).filter(|rest| rest.start < planned_at).map(|rest| rest.end);
         let release = self.releases.wake_at().filter(|_| !self.is_full(ledger));
-        [timer, ruling, start, rest, self.gate.wake_at(), release, release::forget_at(ledger, self.settings.skew_ms_max)]
+        [fire, ruling, start, rest, self.gate.wake_at(), release, timers::forget_at(ledger, self.settings.skew_ms_max)]
             .into_iter()
             .flatten()
     }
@@ -437,7 +437,7 @@ impl Core {
         let is_due = match ledger.unknown_until() {
             // The unknown time is decided when it ends, so that each job gets one row for it (PROTOCOL A6).
             Some(until) => until <= self.beyond(now),
-            None => self.timers.earliest().is_some_and(|due| due <= now + self.settings.lookahead_ms),
+            None => self.next_fires.earliest().is_some_and(|due| due <= now + self.settings.lookahead_ms),
         };
         ledger.has_begun() && !self.is_full(ledger) && (ledger.half().is_some() || is_due)
     }
@@ -456,7 +456,7 @@ impl Core {
         let ahead = self.beyond(now) + DECIDE_SLACK_MS;
         let partial = ledger.half();
         let to = partial.map_or(ahead.max(ledger.watermark()), |partial| partial.to);
-        let due = self.timers.due_by_id(to, partial.map_or(JobId(i64::MIN), |partial| partial.up_to));
+        let due = self.next_fires.due_by_id(to, partial.map_or(JobId(i64::MIN), |partial| partial.up_to));
         let mut decide = Decide { at: now, after: ledger.last_change(), to, ..Decide::default() };
         let (mut last, mut moves, mut skips) = (None, Vec::new(), Vec::new());
         let mut schedules = Vec::new();
@@ -467,8 +467,8 @@ impl Core {
             }
             last = Some(id);
             let from = ledger.decided_up_to(id);
-            let Some(job) = self.parsed.get(ledger, &self.timers, id).filter(|_| from < to) else { continue };
-            let entries = self.timers.agenda(ledger, &job, &mut schedules).walk(from, to).inspect(|entry| match entry {
+            let Some(job) = self.parsed.get(ledger, &self.next_fires, id).filter(|_| from < to) else { continue };
+            let entries = self.next_fires.agenda(ledger, &job, &mut schedules).walk(from, to).inspect(|entry| match entry {
                 Entry::Moved(moved) => moves.push(Move::clone(moved)),
                 Entry::Skipped { fires, reason, cause } => {
                     let range = fires.range(from, to).map(|(from, to, count)| Skip { job: id, from, to, count, reason: *reason });
@@ -482,7 +482,7 @@ impl Core {
             decide.fires.extend(fates.fires);
             decide.skips.extend(fates.skips);
         }
-        self.timers.keep(schedules);
+        self.next_fires.keep(schedules);
         let is_plain = moves.is_empty() && skips.is_empty();
         Some(if is_plain { Command::Decide(decide) } else { Command::Calendar(CalendarCommand::Decide { decide, moves, skips }) })
     }

@@ -16,7 +16,7 @@ use chrono_flow_model::schedule::{ZoneDataVersion, ZoneRules};
 use chrono_flow_model::settings::ZONE_RULES;
 use chrono_flow_model::{Job, JobId, Reason, SkipOrder, UnixMs};
 
-use crate::timers;
+use crate::fires;
 
 /// The stored rules reach this far ahead. They are written again when half of it is over.
 const AHEAD_MS: i64 = 800 * DAY_MS;
@@ -76,7 +76,7 @@ pub fn change_over(ledger: &Ledger, now: UnixMs) -> Vec<Command> {
 
 /// The runs at a time of day in (`after`, `to`].
 fn runs(ledger: &Ledger, job: &Job, after: UnixMs, to: UnixMs) -> impl Iterator<Item = UnixMs> {
-    let agenda = timers::agenda(ledger, job);
+    let agenda = fires::agenda(ledger, job);
     let fires = agenda.fires().clone();
     let due = agenda.due_between(after, to);
     Vec::from_iter(due.between(after, to).filter(|at| fires.is_by_wall_clock(*at)).take(SKIPS_MAX)).into_iter()

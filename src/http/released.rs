@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::Server;
-use chrono_flow_engine::api::EngineSlot;
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::EngineSlot;
+use chrono_flow_interface::released::Engine;
 use chrono_flow_store::released::Store;
 
 /// The engine and the database behind the API.

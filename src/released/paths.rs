@@ -64,7 +64,7 @@ pub mod client {
         pub use chrono_flow_client::completion::script;
     }
 
-    module! { fuzz = chrono_flow_api::documents::fuzz: import, read_documents }
+    module! { fuzz = chrono_flow_documents::fuzz: import, read_documents }
 }
 
 pub mod consensus {
@@ -79,12 +79,12 @@ pub mod consensus {
 pub mod engine {
 
     pub mod api {
-        pub use chrono_flow_engine::api::{
+        pub use chrono_flow_interface::released::Engine;
+        pub use chrono_flow_interface::{
             AuditEnd, BackupStart, CalendarChange, CalendarEffects, CalendarsApi, Changed, ClockWait, ClusterInfo, Coming, DatabaseInfo,
             EngineError, FailedFlows, FlowError, JobChange, JobList, JobMeasures, LiveOutput, Measures, MemberInfo, Notifications,
             NotificationsChange, Peak, Plan, Requester as Asker, Requester, Triggered,
         };
-        pub use chrono_flow_engine::released::Engine;
     }
 
     module! { clock = chrono_flow_engine::clock: ClockJudge, Reading, Source }
@@ -101,7 +101,7 @@ pub mod engine {
     page }
     module! { staging = chrono_flow_engine::staging: Orders, STAGES_PER_BATCH_MAX, Staging }
     module! { steady = chrono_flow_engine::steady: Steady }
-    module! { timers = chrono_flow_engine::timers: Timers, fires }
+    module! { timers = chrono_flow_engine::fires: NextFires as Timers, fires }
     module! { upcoming = chrono_flow_engine::query::upcoming: Upcoming }
     module! { verdict = chrono_flow_engine::query::troubles: Facts, HostFacts, HostFacts as Premises, Queue, Since, troubles }
 }

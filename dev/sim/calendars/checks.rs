@@ -1,8 +1,8 @@
 //! The checks after the faults: backfills end, and the rows agree with the oracle and with the balance.
 
-use chrono_flow_engine::api::{CalendarsApi, JobChange, Requester as Asker};
 use chrono_flow_engine::query::due;
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::{CalendarsApi, JobChange, Requester as Asker};
 use chrono_flow_model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, Trigger};
 use chrono_flow_store::PastRevision;
 

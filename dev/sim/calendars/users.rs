@@ -1,7 +1,7 @@
 //! Users of calendars: they open and close days and windows, change the jobs that depend on them, skip runs, and steer backfills.
 
-use chrono_flow_engine::api::{CalendarChange, CalendarsApi, JobChange, Requester as Asker};
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::{CalendarChange, CalendarsApi, JobChange, Requester as Asker};
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::{

@@ -1,8 +1,8 @@
 //! The checks that need more than the ledger: the commands that share a lock, and the end of all flows.
 
 use chrono_flow_agent::runs::Launch;
-use chrono_flow_engine::api::JobChange;
 use chrono_flow_engine::gate::wait_of;
+use chrono_flow_interface::JobChange;
 use chrono_flow_model::{JobId, JobSpec, Reason, Run};
 
 use crate::sim::Sim;

@@ -1,8 +1,8 @@
 //! Users of flows: they make random graphs with fan-outs, locks and `needs`, change them while they run, and start, cancel and resume
 //! flows.
 
-use chrono_flow_engine::api::{JobChange, Requester as Asker};
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::{JobChange, Requester as Asker};
 use chrono_flow_ledger::{Command, FlowCommand, Request, encode_entry};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{Edge, FanOut, JobId, JobSpec, Lock, Need, NodeId, On, Overlap, Per, Reason, RunId, WorkerId};

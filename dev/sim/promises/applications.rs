@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::hooks::{self, CallResult};
 use chrono_flow_model::occurrences::repair::RepeatTimers;
 use chrono_flow_model::{Job, JobId, TimerEdit, UnixMs, Values};

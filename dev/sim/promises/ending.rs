@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_engine::api::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
 use chrono_flow_engine::gate::wait_of;
+use chrono_flow_interface::{ClusterApi, JobChange, OccurrenceQuery, OccurrencesApi};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{Backfill, BackfillAction, BackfillState, JobId, JobSpec, Run, RunState, Trigger, UnixMs};
 use chrono_flow_test_support::promises::{Answer, Ask, Call, Look, Ms, Shown, Story};

@@ -1,6 +1,6 @@
 //! One planned history in which timers meet each rule of PROTOCOL M at the worst moment. The oracle is that of the random histories.
 
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::{JobId, JobSpec, NodeId, Policy, Values};
 use chrono_flow_test_support::promises::{Answer, Edit, Story, TimerCall};
 use serde_json::{from_value, json};

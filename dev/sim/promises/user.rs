@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
 use chrono_flow_driver::EngineHandle;
-use chrono_flow_engine::api::{EngineError, Requester};
+use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_model::{JobId, NodeId, UnixMs, Values};
 use chrono_flow_test_support::promises::{Ask, Call, Ms};
 

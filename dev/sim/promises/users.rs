@@ -1,7 +1,7 @@
 //! Users who make every call that changes something. Each is named by its route, and does what the handler of that route does.
 
 use crate::secrets;
-use chrono_flow_engine::api::*;
+use chrono_flow_interface::*;
 use chrono_flow_model::worker::{LabelChange, Stay};
 use chrono_flow_model::*;
 use chrono_flow_test_support::promises::{Ask, Ms};

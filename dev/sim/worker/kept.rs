@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_agent::recover::Past;
 use chrono_flow_agent::runs::{Ending, KeptEvent, KeptJob, Now, Runs, Token};
-use chrono_flow_engine::api::JobChange;
+use chrono_flow_interface::JobChange;
 use chrono_flow_model::{JobSpec, RunId};
 
 use crate::flows::written;

@@ -6,9 +6,9 @@ use crate::api::Api;
 use crate::cli::Format;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
-use chrono_flow_api::documents::export::{Export, Exported};
-use chrono_flow_api::documents::kinds::HOOK;
 use chrono_flow_api::views::fields::field;
+use chrono_flow_documents::export::{Export, Exported};
+use chrono_flow_documents::kinds::HOOK;
 use chrono_flow_model::Permit;
 use chrono_flow_model::hooks::HookInfo;
 

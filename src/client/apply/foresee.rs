@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
-use chrono_flow_api::documents::kinds::AFTER;
-use chrono_flow_api::documents::plan::{Action, Step};
 use chrono_flow_api::views::jobs::batch::{BatchWarnings, NewJobs};
+use chrono_flow_documents::kinds::AFTER;
+use chrono_flow_documents::plan::{Action, Step};
 use chrono_flow_model::input::tree::Place;
 use chrono_flow_model::{JobSpec, Warning, secrets};
 

@@ -1,4 +1,4 @@
-//! `chrono-flow apply`, `check`, `schema` and `export`: the IO around `chrono_flow_api::documents`.
+//! `chrono-flow apply`, `check`, `schema` and `export`: the IO around `chrono_flow_documents`.
 //!
 //! - `command`, `check` and `export` are the commands.
 //! - `files` reads the documents, and `existing` the objects on the server. `send` sends the steps.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::cli::{Apply, Format};
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note};
-use chrono_flow_api::documents::plan::{Action, Step};
+use chrono_flow_documents::plan::{Action, Step};
 use chrono_flow_model::Warning;
 use chrono_flow_model::input::tree::Place;
 

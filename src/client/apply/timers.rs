@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
 use crate::screen::note;
-use chrono_flow_api::documents::existing::{self, There};
-use chrono_flow_api::documents::kinds::{AFTER, HOOK, Kind};
-use chrono_flow_api::documents::plan::{Action, Changes, Step};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
+use chrono_flow_documents::existing::{self, There};
+use chrono_flow_documents::kinds::{AFTER, HOOK, Kind};
+use chrono_flow_documents::plan::{Action, Changes, Step};
 use chrono_flow_model::hooks::{Hook, HookInfo};
 use chrono_flow_model::{JobId, JobSpec};
 

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::api::Api;
-use chrono_flow_api::documents::plan::Changes;
 use chrono_flow_api::views::escape::encode;
+use chrono_flow_documents::plan::Changes;
 use chrono_flow_model::input::tree::Place;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Code, JobSpec, Warning, limits};

@@ -7,10 +7,10 @@ use crate::api::{Api, Ask};
 use crate::cli::{Format, LockCommand};
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, or_empty};
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Lock, LockUser, Per};
 
 /// A `LockInfo`, perhaps of a newer server.

@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 use crate::cli::ImportCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
-use chrono_flow_api::documents::import::{Import, Importer, is_read_by_cron};
+use chrono_flow_documents::import::{Import, Importer, is_read_by_cron};
 use chrono_flow_model::schedule::Schedule;
 
 use super::input::{Input, Wanted};

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Component, Path, PathBuf};
 
 use crate::failure::Failure;
-use chrono_flow_api::documents::import::{Disk, Import, Importer, Source};
+use chrono_flow_documents::import::{Disk, Import, Importer, Source};
 use chrono_flow_model::input::encoding;
 use chrono_flow_model::limits::FILES_BYTES_MAX;
 use chrono_flow_platform::os::files::{self, name_of};

@@ -1,4 +1,4 @@
-//! `chrono-flow import`: the IO around `chrono_flow_api::documents::import`.
+//! `chrono-flow import`: the IO around `chrono_flow_documents::import`.
 //!
 //! - `command` runs it: `input` reads the files, and `output` prints the result. `templates` writes Pod templates.
 

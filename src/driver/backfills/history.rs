@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, FlowError, OccurrenceQuery};
 use chrono_flow_engine::query::calendars::backfill::reach_ms;
 use chrono_flow_engine::query::calendars::warnings::has_drained_worker;
 use chrono_flow_engine::query::occurrences::repair::drained_after_failure;
+use chrono_flow_interface::{EngineError, FlowError, OccurrenceQuery};
 use chrono_flow_model::schedule::Due;
 use chrono_flow_model::{Cause, Job, JobId, Occurrence, OccurrenceResult, Only, UnixMs};
 

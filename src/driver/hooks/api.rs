@@ -9,7 +9,7 @@ use crate::state::binding::{self, NO_KEY};
 use crate::state::peers::secret_keys;
 use crate::state::shared::{EngineHandle, EngineState};
 use crate::step_rules::refusals::{self, Source};
-use chrono_flow_engine::api::{EngineError, FlowError, HooksApi, Requester};
+use chrono_flow_interface::{EngineError, FlowError, HooksApi, Requester};
 use chrono_flow_ledger::{Command, Reply};
 use chrono_flow_model::hooks::{Call, CallCount, Hook, HookAnswer, HookInfo, Refused, StoredHook, is_in_folder_of, key_path};
 use chrono_flow_model::jobs::folder::top_of;

@@ -8,7 +8,7 @@ use crate::state::binding::{NO_KEY, job_to_start};
 use crate::state::peers::secret_keys;
 use crate::state::shared::EngineState;
 use crate::step_rules::refusals::Source;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::hooks::{Call, CallResult, HookAnswer, Refused, Selection, StoredHook, Verified, is_in_folder_of, key_path};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::notify::{self, Letter, Setback};
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_ledger::{Command, Ledger, Reply, Request};
 use chrono_flow_model::{AuditObject, Cause, JobId, OccurrenceResult, Overlap, RunId, Target, Values, Verdict};
 

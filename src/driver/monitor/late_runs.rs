@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::requests::notifications::put_health;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::target_health;
-use chrono_flow_engine::release::status::stall;
+use chrono_flow_engine::timers::status::stall;
 use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{self, Condition, Health};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::notify::{self, Background, Delivered, Letter, Progress, Setback};
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_ledger::{About, Ledger, Message};
 use chrono_flow_model::rights::actor;
 use chrono_flow_model::{Event, Run, Target, TargetKind};

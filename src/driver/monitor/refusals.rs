@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::Requester;
 use chrono_flow_engine::query::refusals::{self, REFUSED_MAX, Record};
+use chrono_flow_interface::Requester;
 use chrono_flow_model::WorkerId;
 use chrono_flow_model::settings::REFUSED;
 use chrono_flow_model::worker::RefusalCause;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_engine::query::occurrences::deadlines::{day_at, updates};
+use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, ENDS_MAX, Progress, Watch};
 use chrono_flow_ledger::{Command, NotificationUpdate};
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Times, UnixMs};

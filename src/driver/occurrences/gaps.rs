@@ -1,10 +1,10 @@
 //! Gives a row to the fires that fell between a lost ledger and this one, or whose runs were lost with it (PROTOCOL A5).
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_engine::fires;
 use chrono_flow_engine::query::occurrences::gaps;
 use chrono_flow_engine::query::{due, live_runs};
-use chrono_flow_engine::timers;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{Command, Gap, Ledger, OccurrenceCommand};
 use chrono_flow_model::{Job, JobId, Reason, Run, Trigger, UnixMs, WhenClosed};
 use chrono_flow_store::{RecordBatch, RunFilter, RunRecord, Step};
@@ -73,7 +73,7 @@ pub async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow
 }
 
 fn may_have_gaps(job: &Job, to: UnixMs) -> bool {
-    let first_fire = timers::fires(job).and_then(|fires| fires.next_after(job.effective_from));
+    let first_fire = fires::fires(job).and_then(|fires| fires.next_after(job.effective_from));
     let has_ties = job.spec.fan_out.is_some() || !job.spec.after.is_empty();
     job.revision > 1 || has_ties || first_fire.is_some_and(|at| at <= to || job.spec.when_closed == WhenClosed::Previous)
 }

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::try_join_all;
 use uuid::Uuid;
 
-use chrono_flow_engine::api::{EngineError, KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::Sought;
+use chrono_flow_interface::{EngineError, KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::occurrences::history::{Family, needs_parts};

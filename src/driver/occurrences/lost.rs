@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
 use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_engine::notify_queue::GIVE_UP_MS;
+use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, LostWork, OccurrenceCommand, PastTimer};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::runs::response::FINAL_NOTE;

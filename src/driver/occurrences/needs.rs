@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_ledger::{Awaited, Command, Ledger, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::schedule::{Agenda, Due, JobFires, LocalClock};

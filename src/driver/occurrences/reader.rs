@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::EngineError;
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::query::occurrences::live::{self, Sought, Today};
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::{self, Family};
 use chrono_flow_model::schedule::{Due, JobFires};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
+use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, OccurrenceCommand};
 use chrono_flow_model::{Concern, JobHealth, JobId, Occurrence, Run, RunState, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;

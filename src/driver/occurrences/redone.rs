@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use chrono_flow_engine::api::{EngineError, KeyFilter, OccurrenceQuery};
+use chrono_flow_interface::{EngineError, KeyFilter, OccurrenceQuery};
 use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, RunId};
 
 use super::reader::Reader;

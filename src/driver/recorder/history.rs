@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{Command, Forgiven, Lane, Ledger};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::testing::mutation::{self, Mutation};

@@ -1,7 +1,7 @@
 //! Writes audit records into the ledger, in the same entry as the change.
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_ledger::{Audit, Command};
 
 /// The action of a backup.

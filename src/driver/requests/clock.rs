@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use crate::state::shared::{EngineHandle, EngineState};
 use crate::volatile::clocks::reading;
-use chrono_flow_engine::api::{ClockApi, ClockWait, EngineError, Requester};
+use chrono_flow_interface::{ClockApi, ClockWait, EngineError, Requester};
 use chrono_flow_ledger::{Command, Forgive, Reply};
 use chrono_flow_model::UnixMs;
 

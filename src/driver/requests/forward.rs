@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::state::queue::Applied;
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Reply, TimerCommand, decode_entry, encode_entry};
 use chrono_flow_model::NodeId;
 use chrono_flow_model::level::level_max;

@@ -8,11 +8,11 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::{
-    Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
-};
 use chrono_flow_engine::query::policies::{PolicyInfo, policy_in_words};
 use chrono_flow_engine::query::{plan, policies, search, troubles};
+use chrono_flow_interface::{
+    Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
+};
 use chrono_flow_ledger::{Lane, Ledger, Request};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;

@@ -1,7 +1,7 @@
 //! Serves the calls of the API and of workers.
 //!
 //! - `jobs`, `runs`, `timers`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster`
-//!   implement `engine::api`.
+//!   implement `interface`.
 //! - `job_changes` writes the changes of jobs. `old_defaults` finds the parameters that such changes have altered since a run.
 //! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.

@@ -8,11 +8,11 @@ use uuid::Uuid;
 
 use crate::notify::{self, Delivered, Progress, Setback};
 use crate::state::shared::{EngineHandle, EngineState, Unreached};
-use chrono_flow_engine::api::{DeadlineQuery, EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
 use chrono_flow_engine::query::namers::NamerIndex;
 use chrono_flow_engine::query::occurrences::deadlines;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_engine::query::target_health;
+use chrono_flow_interface::{DeadlineQuery, EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
 use chrono_flow_ledger::{Command, Ledger, Request};
 use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::level::{OCCURRENCES, TEAMS};

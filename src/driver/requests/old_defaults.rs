@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::FlowError;
 use chrono_flow_engine::query::flow::ancestors;
+use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Group, Ledger, Repair, RepairAction};
 use chrono_flow_model::occurrences::history::{Family, parts_of};
 use chrono_flow_model::{Flow, Job, JobId, JobRecord, Run, RunId, Trigger, UnixMs, Values};

@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::budget::{Abandoned, Budget};
 use chrono_flow_model::testing::mutation::{self, Mutation};

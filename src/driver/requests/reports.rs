@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 
 use crate::state::shared::EngineHandle;
-use chrono_flow_engine::api::ClockApi;
+use chrono_flow_interface::ClockApi;
 use chrono_flow_ledger::{Closing, Command, FlowCommand, ForeignRun, Ledger, Reply, SecretCommand};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::flows::values;

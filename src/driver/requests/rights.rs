@@ -8,8 +8,8 @@ use async_trait::async_trait;
 
 use crate::secrets::{advice, users};
 use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
-use chrono_flow_engine::api::{AuditEnd, EngineError, JobsApi, Requester, RightsApi, SecretInfo};
 use chrono_flow_engine::query::recorded::IMPORTING;
+use chrono_flow_interface::{AuditEnd, EngineError, JobsApi, Requester, RightsApi, SecretInfo};
 use chrono_flow_model::jobs::folder::common_folder;
 use chrono_flow_model::level::TEAMS;
 use chrono_flow_model::limits::TEAM_TOKENS_MAX;

@@ -7,11 +7,11 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::{ClockApi, EngineError, JobsApi, LiveOutput, Requester, RunsApi, Triggered};
 use chrono_flow_engine::core::MANUAL_WAIT_MS;
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_engine::wide::Width;
+use chrono_flow_interface::{ClockApi, EngineError, JobsApi, LiveOutput, Requester, RunsApi, Triggered};
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{AuditObject, JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};

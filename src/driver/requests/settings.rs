@@ -1,7 +1,7 @@
 //! Writes settings: the values that the ledger keeps by kind and key, such as tokens, folders and targets.
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, Requester};
+use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_ledger::{Command, Reply};
 use chrono_flow_model::settings::{Setting, SettingValue, Users};
 

@@ -7,8 +7,8 @@ use tarpc::server::Serve as _;
 use uuid::Uuid;
 
 use crate::state::shared::EngineHandle;
-use chrono_flow_engine::api::{ClockApi, EngineError};
 use chrono_flow_engine::leases::{lease_ms, spared_beats, unstarted_after};
+use chrono_flow_interface::{ClockApi, EngineError};
 use chrono_flow_ledger::{Command, Reply, Request};
 use chrono_flow_model::settings::{ACCOUNTS, KEEPS_RUNS};
 use chrono_flow_model::testing::mutation::{self, Mutation};

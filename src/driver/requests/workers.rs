@@ -7,10 +7,10 @@ use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::state::members::IN_PROCESS;
 use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
-use chrono_flow_engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use chrono_flow_engine::leases::spared_beats;
 use chrono_flow_engine::placement;
 use chrono_flow_engine::query::refusals;
+use chrono_flow_interface::{ClockApi, EngineError, Requester, WorkersApi};
 use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::level;
 use chrono_flow_model::rights::invitation;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_engine::api::SecretInfo;
+use chrono_flow_interface::SecretInfo;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::secrets::StoredSecret;
 use chrono_flow_model::settings::{SECRET, TARGET};

@@ -4,7 +4,7 @@ use uuid::Uuid;
 
 use crate::state::peers::secret_keys;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::limits::{NAME_CHARS_MAX, SECRET_NAME_CHARS_MAX};

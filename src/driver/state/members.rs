@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chrono_flow_consensus::{Handle, MemberChange, RequestError};
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::Reply;
 use chrono_flow_model::NodeId;
 use chrono_flow_rpc::services::peer::MembersWish;

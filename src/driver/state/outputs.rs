@@ -10,7 +10,7 @@ use async_trait::async_trait;
 
 use crate::orders::link::connect;
 use crate::volatile::VolatileState;
-use chrono_flow_engine::api::{EngineError, LiveOutput};
+use chrono_flow_interface::{EngineError, LiveOutput};
 use chrono_flow_ledger::{Ledger, Session};
 use chrono_flow_model::{ClusterId, RunId, SessionId, WorkerId};
 use chrono_flow_platform::os::lock::Locked;

@@ -1,6 +1,6 @@
 //! Checks the values of a manual run, a timer or a resume before it is opened, so that the request gets the error.
 
-use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::text::visible;

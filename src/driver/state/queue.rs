@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use tokio::sync::{mpsc, oneshot};
 
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{CalendarCommand, Change, Command, Definition, FlowCommand, OccurrenceCommand, Reply, TimerCommand};
 use chrono_flow_model::TimerEdit;
 use chrono_flow_model::flows::values;

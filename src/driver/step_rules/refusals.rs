@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::state::binding;
 use crate::state::parameters::Rules;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{FlowError, Requester};
+use chrono_flow_interface::{FlowError, Requester};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::step_refusal::StepRefusal;

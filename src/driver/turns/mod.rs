@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chrono_flow_consensus::{Applied, Member, MemberRole, ProposeError, Status};
-use chrono_flow_engine::api::EngineError;
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::core::{Core, Settings, WORKERS_COME_MS};
 use chrono_flow_engine::placement::Fleet;
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
-use chrono_flow_engine::{leases, timers, zone_rules};
+use chrono_flow_engine::{fires, leases, zone_rules};
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{
     CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OccurrenceCommand, Reply, Skip, TimerCommand, encode_entry,
 };
@@ -516,7 +516,7 @@ impl Turns {
             return None;
         }
         let job = self.ledger.job(id).filter(|job| job.spec.is_enabled)?;
-        let (first, last, count) = timers::agenda(&self.ledger, &job).unmoved(decided_up_to, now.wall).range(decided_up_to, now.wall)?;
+        let (first, last, count) = fires::agenda(&self.ledger, &job).unmoved(decided_up_to, now.wall).range(decided_up_to, now.wall)?;
         let reason = if self.ledger.unknown_until().is_some() { Reason::Unknown } else { Reason::Missed };
         Some(Skip { job: id, from: first, to: last, count, reason })
     }

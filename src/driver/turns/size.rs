@@ -1,7 +1,7 @@
 //! The size limit of all jobs. It is a flag, so the leader checks it: `apply` must give the same result on every controller.
 
 use crate::state::queue::{Queue, definition_bytes};
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{Change, Command, Ledger};
 
 /// More than the ledger keeps of a job beside its name and its text.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::fires::{self, NextFires};
 use crate::placement::Fleet;
 use crate::staging::Staging;
-use crate::timers::{self, Timers};
 use chrono_flow_ledger::{Ledger, OpenRun, Session};
 use chrono_flow_model::{JobId, RunId, SessionId, UnixMs};
 
@@ -19,7 +19,7 @@ const LOOKS_MAX: usize = 1_000;
 #[derive(Clone, Copy)]
 pub struct Coming<'a> {
     pub staging: &'a Staging,
-    pub timers: &'a Timers,
+    pub next_fires: &'a NextFires,
 }
 
 /// The locks whose last place this run, its parts or its later steps would take.
@@ -38,7 +38,7 @@ pub fn fire_in_the_way(ledger: &Ledger, run: &OpenRun, locks: &[&str], now: Unix
     let next_of = |job: JobId| {
         let job = ledger.job(job).filter(|job| job.spec.is_enabled)?;
         let after = ledger.paused_until(&job.spec.name).map_or(now, |until| now.max(until - 1));
-        timers::agenda(ledger, &job).due_between(now, expected_end(now, took_ms)).next_after(after)
+        fires::agenda(ledger, &job).due_between(now, expected_end(now, took_ms)).next_after(after)
     };
     // A step is due when its root is.
     let users = ledger.with_ancestors(locks.iter().flat_map(|lock| ledger.jobs_with_lock(lock)));
@@ -73,7 +73,7 @@ pub fn is_behind_backfill<'a>(ledger: &'a Ledger, run: &OpenRun, places: &Places
 pub fn slot_limits(ledger: &Ledger, coming: Coming, fleet: &Fleet, backfill: RunId, now: UnixMs) -> BTreeMap<SessionId, u32> {
     let end = expected_end(now, ledger.open_backfill(backfill).map_or(0, |open| open.took_ms));
     let mut needs: BTreeMap<SessionId, BTreeMap<UnixMs, f64>> = BTreeMap::new();
-    let fires = coming.timers.fires_up_to(end).take(LOOKS_MAX / fleet.sessions.len().max(1));
+    let fires = coming.next_fires.fires_up_to(end).take(LOOKS_MAX / fleet.sessions.len().max(1));
     for (at, job) in fires.filter_map(|(at, job)| Some((at, ledger.job(job)?.spec))) {
         let takers: Vec<&Session> = fleet.takers(&job, |_| true).map(|health| &*health.session).collect();
         let slots: f64 = takers.iter().map(|session| f64::from(session.slots)).sum();

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::timers::CACHED_MAX;
-use crate::timers::queue::JobQueue;
+use crate::fires::CACHED_MAX;
+use crate::fires::queue::JobQueue;
 use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
 use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::{Agenda, Entry, JobFires, ScheduleCache};

@@ -1,194 +1,212 @@
-//! The timer queue: the next undecided fire of each enabled job. Every controller keeps it up to date, so a new leader does not have to
-//! build it. Pure.
+//! Chooses the timers and deliveries whose runs are opened next (PROTOCOL M1, M4). `status` tells users why others wait.
 //!
-//! A parsed schedule would double the memory of a job, so only frequent jobs keep theirs. `queue` is the data structure, and `parsed`
-//! has the other fields of those jobs.
+//! A job gets about as many open runs as its workers can start within a second. So a backlog stays small in the ledger, can still be
+//! deleted, and does not make the fires of other jobs miss their deadlines.
 
-pub(super) mod parsed;
-pub(crate) mod queue;
+pub mod status;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_ledger::{Ledger, PackedJob};
-use chrono_flow_model::schedule::{Agenda, JobFires, ScheduleCache};
-use chrono_flow_model::{Job, JobId, UnixMs, WhenClosed};
+use chrono_flow_ledger::{Command, Ledger, OpenRun, TimerCommand};
+use chrono_flow_model::level::TIMERS;
+use chrono_flow_model::{JobId, RunId, SessionId, UnixMs};
 
-use queue::JobQueue;
+use super::placement::Fleet;
+use super::wide::{FolderTurns, Width};
 
-/// How many schedules are kept for jobs that share them.
-pub(crate) const CACHED_MAX: usize = 4_096;
+/// A release waits this long for further timers, out of its look-ahead.
+const GATHER_MS: i64 = 100;
+/// The pause between two looks at a job whose due timers must wait, unless one of its runs ends.
+const LOOK_AGAIN_MS: i64 = 250;
+/// The ends of runs count in two periods of this length.
+const PERIOD_MS: i64 = 500;
+/// The open runs of a job for each slot of its workers, before it has shown its pace.
+const RUNS_PER_SLOT: u64 = 2;
+/// A request frees its slot after 50 ms.
+const REQUESTS_PER_SLOT: u64 = 16;
+/// The released timers of one job, with those that wait for a retry or a later step. Each look at the gate visits all its runs.
+const RELEASED_MAX: u64 = 10_000;
+const RELEASED_AT_GATE_MAX: u64 = 256;
+/// Beyond this many released timers of all jobs, each job gets only a few.
+const RELEASED_IN_ALL_MAX: u64 = 100_000;
+const RELEASED_MIN: u64 = 4;
+/// The memory of timers is cleared this much later than necessary, so that many share an entry.
+const FORGET_SLACK_MS: i64 = 1_000;
 
-/// A job keeps its parsed schedule if it fires again within this time.
-const FREQUENT_MS: i64 = 60_000;
-/// Maximum number of such jobs. Each needs about 200 bytes.
-const FREQUENT_MAX: usize = 100_000;
-
-#[derive(Default)]
-pub struct Timers {
-    queue: JobQueue,
-    /// Only jobs whose timers don't depend on a calendar. They are read in the order of their ids, so a hash map would miss the cache.
-    frequent: BTreeMap<JobId, JobFires>,
-    cache: ScheduleCache,
+pub struct Releases {
+    lookahead_ms: i64,
+    unrecorded_max: u64,
+    planned_at: UnixMs,
+    /// The next look at each job with waiting timers.
+    looks: BTreeSet<(UnixMs, JobId)>,
+    look_times: BTreeMap<JobId, UnixMs>,
+    /// The first runs of timers that have a slot, or need one.
+    runs: BTreeMap<RunId, JobId>,
+    paces: BTreeMap<JobId, Pace>,
+    turns: FolderTurns,
 }
 
-impl Timers {
-    pub fn new(ledger: &Ledger) -> Timers {
-        let mut cache = ScheduleCache::new(CACHED_MAX);
-        let mut queue = JobQueue::default();
-        ledger.jobs_after(JobId(i64::MIN)).for_each(|job| queue.set(job.head().id, timer(job, ledger, &mut cache).map(|(next, _)| next)));
-        Timers { queue, frequent: BTreeMap::new(), cache }
+/// The first runs of one job's timers.
+#[derive(Default)]
+struct Pace {
+    is_request: bool,
+    open: u64,
+    period: i64,
+    ended: u64,
+    ended_before: u64,
+    /// The turn that the next wide timer has booked.
+    turn: Option<i64>,
+}
+
+impl Pace {
+    /// The number of further runs that keep so many slots busy.
+    fn room(&mut self, slots: u64, now: UnixMs) -> u64 {
+        let period = now.0 / PERIOD_MS;
+        if period != self.period {
+            self.ended_before = if period == self.period + 1 { self.ended } else { 0 };
+            self.ended = 0;
+            self.period = period;
+        }
+        let per_slot = if self.is_request { REQUESTS_PER_SLOT } else { RUNS_PER_SLOT };
+        // Without a worker, one run waits in the open, where it is reported as late.
+        let wanted = if slots == 0 { 1 } else { per_slot * slots + self.ended + self.ended_before };
+        wanted.saturating_sub(self.open)
     }
 
-    /// Updates the timer of a job that was created, changed or deleted.
-    pub fn refresh(&mut self, ledger: &Ledger, id: JobId) {
-        self.frequent.remove(&id);
-        self.queue.set(id, ledger.packed_job(id).and_then(|job| timer(job, ledger, &mut self.cache)).map(|(next, _)| next));
+    /// Whether a wide timer may go now. A job keeps the turn that it has booked, so the jobs of a folder alternate.
+    fn take_turn(&mut self, turns: &mut FolderTurns, job: &str, width: Width, now: UnixMs) -> bool {
+        let turn = self.turn.take().unwrap_or_else(|| turns.book(job, width, now.0));
+        if turn > now.0 {
+            self.turn = Some(turn);
+        }
+        turn <= now.0
+    }
+}
+
+impl Releases {
+    pub fn new(lookahead_ms: i64, unrecorded_max: u64, ledger: &Ledger) -> Releases {
+        let mut releases = Releases {
+            lookahead_ms,
+            unrecorded_max,
+            planned_at: UnixMs::MIN,
+            looks: BTreeSet::new(),
+            look_times: BTreeMap::new(),
+            runs: BTreeMap::new(),
+            paces: BTreeMap::new(),
+            turns: FolderTurns::default(),
+        };
+        ledger.timers().jobs().for_each(|job| releases.look_at_job(ledger, job));
+        releases
     }
 
-    /// Moves the timers behind the watermark to their next fire.
-    pub fn advance(&mut self, ledger: &Ledger) {
-        let is_soon = |next: UnixMs| next.since(ledger.watermark()) <= FREQUENT_MS;
-        self.queue.renew_up_to(ledger.watermark(), |id| {
-            if let Some(fires) = self.frequent.get(&id).filter(|_| ledger.marks(id).is_empty()) {
-                let next = fires.next_after(ledger.decided_up_to(id));
-                if !next.is_some_and(is_soon) {
-                    self.frequent.remove(&id);
-                }
-                return next;
+    /// Updates the index after a job, its timers or its runs have changed.
+    pub fn look_at_job(&mut self, ledger: &Ledger, job: JobId) {
+        self.look_from(ledger, job, UnixMs::MIN);
+    }
+
+    pub fn look_at_run(&mut self, id: RunId, run: Option<&OpenRun>) {
+        match run {
+            Some(run) if run.trigger.is_timer() && self.runs.insert(id, run.job).is_none() => {
+                self.paces.entry(run.job).or_default().open += 1
             }
-            self.frequent.remove(&id);
-            let (next, fires) = timer(ledger.packed_job(id)?, ledger, &mut self.cache)?;
-            self.frequent.extend(fires.filter(|_| is_soon(next) && self.frequent.len() < FREQUENT_MAX).map(|fires| (id, fires)));
-            Some(next)
+            Some(_) => {}
+            None => {
+                if let Some(pace) = self.runs.remove(&id).and_then(|job| self.paces.get_mut(&job)) {
+                    pace.open -= 1;
+                    pace.ended += 1;
+                }
+            }
+        }
+    }
+
+    /// Stops counting the requests that wait for their responses, so that those that hang hold up no other timer.
+    pub fn note_starts(&mut self, has_started: impl Fn(RunId) -> bool) {
+        self.runs.retain(|run, job| {
+            let Some(pace) = self.paces.get_mut(job).filter(|pace| pace.is_request && has_started(*run)) else { return true };
+            pace.open -= 1;
+            false
         });
     }
 
-    /// Like `agenda`. The schedule of a frequent job is not parsed again. That of another one goes into `parsed`, for `keep`.
-    pub(super) fn agenda(&self, ledger: &Ledger, job: &Job, parsed: &mut Vec<(JobId, JobFires)>) -> Agenda {
-        if let Some(fires) = self.frequent.get(&job.id) {
-            return ledger.agenda(job, fires.clone());
+    fn look_from(&mut self, ledger: &Ledger, job: JobId, earliest: UnixMs) {
+        if let Some(at) = self.look_times.remove(&job) {
+            self.looks.remove(&(at, job));
         }
-        let agenda = agenda(ledger, job);
-        parsed.extend((!is_timed_by_calendar(job)).then(|| (job.id, agenda.fires().clone())));
-        agenda
-    }
-
-    /// Keeps the schedules of a decision until their timers advance, which then parses no job again.
-    pub(super) fn keep(&mut self, parsed: Vec<(JobId, JobFires)>) {
-        let room = FREQUENT_MAX.saturating_sub(self.frequent.len());
-        self.frequent.extend(parsed.into_iter().take(room));
-    }
-
-    pub fn earliest(&self) -> Option<UnixMs> {
-        self.queue.earliest()
-    }
-
-    /// Jobs with a fire at or before `to`, in the order of their first fires.
-    pub fn due(&self, to: UnixMs) -> impl Iterator<Item = JobId> {
-        self.fires_up_to(to).map(|(_, id)| id)
-    }
-
-    /// The same with the times.
-    pub(super) fn fires_up_to(&self, to: UnixMs) -> impl Iterator<Item = (UnixMs, JobId)> {
-        self.queue.by_time().take_while(move |(due, _)| *due <= to)
-    }
-
-    /// The same in the order of their ids, after this one.
-    pub(super) fn due_by_id(&self, to: UnixMs, after: JobId) -> impl Iterator<Item = JobId> {
-        self.queue.by_id(to, after)
-    }
-}
-
-/// The first fire of a job that is not decided yet. Also returns its fires, if they alone give its later timers.
-fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<(UnixMs, Option<JobFires>)> {
-    let head = job.head();
-    let has_marks = !ledger.marks(head.id).is_empty();
-    let job = (head.is_enabled || has_marks).then(|| job.unpack())?;
-    let (fires, after) = (fires_with(&job, cache).unwrap_or_else(JobFires::never), ledger.decided_up_to(job.id));
-    if has_marks || is_timed_by_calendar(&job) {
-        Some((ledger.agenda(&job, fires).next_decision(after)?, None))
-    } else {
-        Some((fires.next_after(after)?, Some(fires)))
-    }
-}
-
-/// Other fires get their fate at their own instant, whatever the calendar says.
-fn is_timed_by_calendar(job: &Job) -> bool {
-    job.spec.when_closed == WhenClosed::Previous || !job.spec.business_days.is_empty()
-}
-
-/// A paused job has only the fires that have moved before its pause.
-pub fn agenda(ledger: &Ledger, job: &Job) -> Agenda {
-    ledger.agenda(job, fires(job).unwrap_or_else(JobFires::never))
-}
-
-/// The fires of a job. None if it does not fire.
-pub fn fires(job: &Job) -> Option<JobFires> {
-    fires_with(job, &mut ScheduleCache::default())
-}
-
-fn fires_with(job: &Job, cache: &mut ScheduleCache) -> Option<JobFires> {
-    if !job.spec.is_enabled {
-        return None;
-    }
-    let fires = JobFires::with(job, cache);
-    if let Err(error) = &fires {
-        log::error!("job {} ({}) never runs, because its schedule is not valid: {error}", job.id, job.spec.name);
-    }
-    fires.ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use chrono_flow_ledger::{Begin, Change, Command, Decide, Definition, Effect, Import, Imported, Request, Write};
-    use chrono_flow_model::SpecText;
-
-    #[test]
-    fn jobs_with_the_same_schedule_keep_their_own_zone_name_and_start() {
-        let (count, at) = (60, UnixMs(1_790_000_000_000));
-        let job = |id: i64| {
-            let schedule = ["0 3 * * *", "H H * * *", "@every 90m", "@daily"][id as usize % 4];
-            let zone = ["UTC", "UTC", "Asia/Tokyo"][id as usize % 3];
-            let text = SpecText::from_text(&format!(r#"{{"name":"{id}","schedule":"{schedule}","time_zone":"{zone}"}}"#));
-            let definition = Definition::read(text).unwrap();
-            Imported { id: JobId(id), revision: 1, created_at: at - id * 1_000, updated_at: at, effective_from: at, definition }
-        };
-        let begin = Some(Begin { next_job: count + 1, watermark: at });
-        let import = Import { after: JobId(0), up_to: JobId(count), jobs: (1..=count).map(job).collect(), begin };
-        let mut ledger = Ledger::default();
-        ledger.apply(1, vec![Command::Import(import)], &mut Vec::new());
-        let mut one_by_one = Timers::default();
-        (1..=count).for_each(|id| one_by_one.refresh(&ledger, JobId(id)));
-        assert_eq!(one_by_one.queue.by_time().count(), count as usize);
-        assert!(Timers::new(&ledger).queue.by_time().eq(one_by_one.queue.by_time()));
-    }
-
-    #[test]
-    fn a_frequent_job_keeps_its_schedule_only_until_it_changes_or_gets_rare() {
-        let (at, mut ledger, mut timers) = (UnixMs(1_790_000_000_000), Ledger::default(), Timers::default());
-        let mut apply = |command: &dyn Fn(&Ledger) -> Command| {
-            let mut effects = Vec::new();
-            ledger.apply(ledger.applied() + 1, vec![command(&ledger)], &mut effects);
-            effects.contains(&Effect::Job(JobId(1))).then(|| timers.refresh(&ledger, JobId(1)));
-            timers.advance(&ledger);
-            assert_eq!(timers.earliest(), Timers::new(&ledger).earliest(), "at {}", ledger.watermark());
-            timers.frequent.len()
-        };
-        let begin = Some(Begin { next_job: 1, watermark: at });
-        apply(&|_| Command::Import(Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin }));
-        let ends = format!(r#""schedule":"* * * * * *","ends_at":"{}""#, at + 25_000);
-        let edits = [(r#""schedule":"@every 1s""#, 1), (r#""schedule":"@every 7s""#, 1), (&*ends, 0), (r#""schedule":"@hourly""#, 0)];
-        for (fields, kept) in edits {
-            apply(&|ledger| {
-                let definition = Definition::read(SpecText::from_text(&format!(r#"{{"name":"a",{fields}}}"#))).unwrap();
-                let request = Request { id: uuid::Uuid::from_u128(ledger.applied().into()), is_named: false };
-                let change = Change::PutByName { expected: None, definition };
-                Command::Write(Write { request, author: "".into(), at, beyond: at, change, missed: None })
-            });
-            let decide = |ledger: &Ledger| Decide { after: ledger.last_change(), to: ledger.watermark() + 1_000, ..Decide::default() };
-            let counts: Vec<usize> = (0..10).map(|_| apply(&|ledger| Command::Decide(decide(ledger)))).collect();
-            assert_eq!(counts.last(), Some(&kept), "{fields}");
+        if let Some(next) = ledger.timers().next_at(job) {
+            let at = earliest.max(next - self.lookahead_ms + GATHER_MS.min(self.lookahead_ms / 2));
+            self.looks.insert((at, job));
+            self.look_times.insert(job, at);
+        } else if self.paces.get(&job).is_some_and(|pace| pace.open == 0) {
+            self.paces.remove(&job);
         }
     }
+
+    /// Whether `plan` may look at the workers.
+    pub fn has_due(&self, now: UnixMs) -> bool {
+        now < self.planned_at || self.wake_at().is_some_and(|at| at <= now)
+    }
+
+    pub fn wake_at(&self) -> Option<UnixMs> {
+        self.looks.first().map(|(at, _)| *at)
+    }
+
+    /// Releases about `runs_max` timers at most.
+    pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, runs_max: usize) -> Option<Command> {
+        // The clock was set back, so the next looks are too far ahead.
+        if now < std::mem::replace(&mut self.planned_at, now) {
+            self.paces.values_mut().for_each(|pace| pace.turn = None);
+            ledger.timers().jobs().for_each(|job| self.look_at_job(ledger, job));
+        }
+        let mut jobs = Vec::new();
+        let mut count = 0;
+        while let Some((_, job)) = self.looks.first().copied().filter(|(at, _)| *at <= now && count < runs_max) {
+            self.look_from(ledger, job, now + LOOK_AGAIN_MS);
+            let sessions = self.sessions_for(ledger, job, now, fleet);
+            count += sessions.len();
+            jobs.extend((!sessions.is_empty()).then_some((job, sessions)));
+        }
+        (count > 0).then(|| Command::Timer(TimerCommand::Release { at: now, up_to: now + self.lookahead_ms, jobs }))
+    }
+
+    /// One worker for each timer that can go now. None for a run that must wait for one, or pass the gate.
+    fn sessions_for(&mut self, ledger: &Ledger, id: JobId, now: UnixMs, fleet: &mut Fleet) -> Vec<Option<SessionId>> {
+        let timers = ledger.timers();
+        let released_max = match () {
+            () if ledger.timer_hold(id, now).is_some() => 0,
+            () if ledger.is_strict(id) => 1,
+            () if timers.released_len() >= RELEASED_IN_ALL_MAX => RELEASED_MIN,
+            () if ledger.is_gated_job(id) || ledger.children_of(id).next().is_some() => RELEASED_AT_GATE_MAX,
+            () => RELEASED_MAX,
+        };
+        let room = released_max.saturating_sub(timers.released_of(id));
+        let up_to = now + self.lookahead_ms;
+        let mut due = timers.waiting_times(id).take(room as usize).take_while(|at| *at <= up_to).peekable();
+        let Some(job) = due.peek().and_then(|_| ledger.job(id)) else { return Vec::new() };
+        let width = Width::of_flow(ledger, id);
+        if width.waits_for_database(ledger, id, self.unrecorded_max) {
+            return Vec::new();
+        }
+        let slots = fleet.takers(&job.spec, |health| health.level >= TIMERS).map(|health| u64::from(health.session.slots)).sum();
+        let pace = self.paces.entry(id).or_default();
+        pace.is_request = job.spec.http.is_some();
+        let room = pace.room(slots, now).min(width.open_max().saturating_sub(timers.released_of(id)));
+
+        let mut sessions = Vec::new();
+        for _ in due.take(room as usize) {
+            if width.is_wide() && !pace.take_turn(&mut self.turns, &job.spec.name, width, now) {
+                break;
+            }
+            sessions.push(fleet.choose_from(TIMERS, ledger, &job, false));
+        }
+        sessions
+    }
+}
+
+/// The time at which the ledger should forget ended timers. The next leader's clock may be behind by twice the clock limit.
+pub fn forget_at(ledger: &Ledger, skew_ms_max: i64) -> Option<UnixMs> {
+    ledger.timers().next_expiry().map(|expiry| expiry + 2 * skew_ms_max + FORGET_SLACK_MS)
+}
+
+pub fn forget(ledger: &Ledger, now: UnixMs, skew_ms_max: i64) -> Option<Command> {
+    (forget_at(ledger, skew_ms_max)? <= now).then(|| Command::Timer(TimerCommand::Forget { before: now - 2 * skew_ms_max }))
 }

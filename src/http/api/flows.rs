@@ -11,7 +11,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::runs::ResumeFlow;
-use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_model::{JobId, LockInfo};
 
 use super::lookup;

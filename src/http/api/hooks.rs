@@ -12,8 +12,8 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::settings::check_hook_name;
 use chrono_flow_api::views::fields::fields;
+use chrono_flow_documents::settings::check_hook_name;
 use chrono_flow_model::hooks::{Call, CallResult, HookInfo, HookKey, NewHook, Refused, new_key};
 
 /// After this time, the slowest rate has room again.

@@ -13,7 +13,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::grid::WithSteps;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
-use chrono_flow_engine::api::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
+use chrono_flow_interface::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
 use chrono_flow_model::{JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest};
 
 use super::flows::step_named;

@@ -11,12 +11,12 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::kinds::rule_after_put;
-use chrono_flow_api::documents::settings;
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_api::warnings::settings::of_target;
-use chrono_flow_engine::api::{EngineError, NotificationsChange};
+use chrono_flow_documents::kinds::rule_after_put;
+use chrono_flow_documents::settings;
+use chrono_flow_interface::{EngineError, NotificationsChange};
 use chrono_flow_model::notifications::target;
 use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
 

@@ -7,7 +7,7 @@ use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 
 use crate::message::problem::Problem;
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_model::rights::actor;
 use chrono_flow_model::rights::identity::host;
 use chrono_flow_model::{Grant, Identity, Permit, Rights, UnixMs};

@@ -6,7 +6,7 @@ use log::error;
 use serde_json::json;
 
 use chrono_flow_api::views::problem::{Members, ProblemView};
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_model::Misfit;
 use chrono_flow_model::schedule::ScheduleError;
 use chrono_flow_store::StoreError;

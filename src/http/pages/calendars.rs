@@ -12,7 +12,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, decode, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError};
+use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError};
 use chrono_flow_model::{Calendar, CalendarRevision, Date, Window};
 use chrono_flow_ui::pages::calendars::{CalendarPage, YEARS, calendar, calendars, day_in_words, question, week_in_words, year_link};
 use chrono_flow_ui::{self as ui, Question, calendar_link};

@@ -9,7 +9,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_model::LockInfo;
 use chrono_flow_ui::lock_link;
 use chrono_flow_ui::pages::locks::{ROWS_SHOWN, lock, locks};

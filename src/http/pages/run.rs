@@ -12,7 +12,7 @@ use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::why::is_worth_resuming;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
-use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::{
     BackfillRequest, DeadlineState, Flow, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,
 };

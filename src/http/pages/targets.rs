@@ -14,7 +14,7 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::warnings::settings::{no_topic, of_target};
-use chrono_flow_engine::api::{EngineError, NotificationsChange};
+use chrono_flow_interface::{EngineError, NotificationsChange};
 use chrono_flow_model::input::words;
 use chrono_flow_model::{Announcements, Misfit, Target, TargetKind, Warning};
 use chrono_flow_ui::pages::targets::usual_events;

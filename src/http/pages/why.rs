@@ -10,7 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{self, Query};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
-use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::{JobId, RunState};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui as ui;

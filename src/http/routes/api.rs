@@ -30,7 +30,7 @@ use chrono_flow_api::views::runs::{CancelRun, Explanation, MarkDone, OutputSearc
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
-use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
+use chrono_flow_interface::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::hooks::{HookAnswer, HookInfo, HookKey, NewHook};
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::worker::LabelChange;

@@ -35,7 +35,7 @@ use crate::message::reply;
 use crate::router::{self, prefix};
 use crate::settings::Settings;
 use crate::site::{HookSite, Site};
-use chrono_flow_engine::api::EngineSlot;
+use chrono_flow_interface::EngineSlot;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
 use chrono_flow_store::HistoryReader;
 

@@ -1,8 +1,9 @@
 //! Makes text from other sources safe to display.
 //!
-//! - `alike` compares and searches text as people read it. `shell` quotes it for a shell.
+//! - `alike` compares and searches text as people read it. `lists` joins names. `shell` quotes text for a shell.
 
 pub mod alike;
+pub mod lists;
 pub mod shell;
 
 use std::borrow::Cow;

@@ -11,7 +11,7 @@ use crate::config::{SecretConfig, WorkerConfig};
 use crate::node::setup::host_name;
 use chrono_flow_api::backup::NewFile;
 use chrono_flow_driver::EngineHandle;
-use chrono_flow_engine::api::{ClockApi, ClusterApi, EngineError, Requester, WorkersApi};
+use chrono_flow_interface::{ClockApi, ClusterApi, EngineError, Requester, WorkersApi};
 use chrono_flow_model::{Invitation, WorkerId};
 
 const WORKERS: &str = "worker-*";

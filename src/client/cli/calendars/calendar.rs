@@ -7,7 +7,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use jiff::tz::TimeZone;
 
-use chrono_flow_api::documents::calendars::holidays;
+use chrono_flow_documents::calendars::holidays;
 use chrono_flow_model::input::dates;
 use chrono_flow_model::{Date, Weekday, limits};
 

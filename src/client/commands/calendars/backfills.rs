@@ -11,9 +11,9 @@ use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, Waiting, note, or_empty, warn};
 use crate::times;
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::open::Open;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{BackfillPreview, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
 

@@ -10,9 +10,9 @@ use crate::cli::{HookCommand, HookSet};
 use crate::commands::secrets;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty, pairs};
-use chrono_flow_api::documents::kinds::{HOOK, Kind};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
+use chrono_flow_documents::kinds::{HOOK, Kind};
 use chrono_flow_model::hooks::{CallCount, Hook, HookInfo, HookKey};
 use chrono_flow_model::{JobId, input};
 

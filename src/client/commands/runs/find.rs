@@ -8,8 +8,8 @@ use crate::api::Api;
 use crate::commands::find_job::Found;
 use crate::failure::Failure;
 use crate::screen::{Screen, note};
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{JobId, RunState, Trigger, UnixMs};
 use chrono_flow_platform::os::clock::wall_now;
 

@@ -5,9 +5,9 @@ use serde::Deserialize;
 use crate::api::{Api, Ask};
 use crate::failure::Failure;
 use crate::screen::{note, or_empty};
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{FanOut, JobId, On, Reason, RunId, RunState, UnixMs, WorkerId};
 
 /// A run with its place in a flow.

@@ -13,12 +13,12 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
-use chrono_flow_api::documents::kinds::AFTER;
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{RunNow, StartRun};
 use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummary};
+use chrono_flow_documents::kinds::AFTER;
 use chrono_flow_model::input::pairs;
 use chrono_flow_model::{Reason, Run, RunState, WaitKind};
 

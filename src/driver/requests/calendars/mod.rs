@@ -7,9 +7,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_engine::query::calendars::{backfill, edits};
 use chrono_flow_engine::query::search::as_it_fires;
+use chrono_flow_interface::{CalendarChange, CalendarEffects, CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX, NAME_CHARS_MAX};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::{EngineError, Requester};
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
+use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_ledger::Command;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::testing::mutation::{self, Mutation};

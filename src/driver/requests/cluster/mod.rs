@@ -6,8 +6,8 @@ mod hold;
 use async_trait::async_trait;
 
 use crate::state::shared::EngineHandle;
-use chrono_flow_engine::api::{BackupStart, ClusterApi, ClusterInfo, EngineError, Measures, Requester};
 use chrono_flow_engine::query::troubles::MAJORITY_LOST;
+use chrono_flow_interface::{BackupStart, ClusterApi, ClusterInfo, EngineError, Measures, Requester};
 use chrono_flow_model::settings::OLD_ADDRESSES;
 use chrono_flow_model::{NodeId, UnixMs};
 use chrono_flow_rpc::services::peer::MembersWish;

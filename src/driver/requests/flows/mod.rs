@@ -9,9 +9,9 @@ use async_trait::async_trait;
 
 use crate::state::shared::{EngineHandle, EngineState};
 use crate::step_rules::{self, refusals::Source};
-use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::flow;
+use chrono_flow_interface::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;

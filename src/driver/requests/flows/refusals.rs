@@ -1,7 +1,7 @@
 //! Puts the refusals of the ledger about edges, flows, locks, calendars and backfills into words.
 
-use chrono_flow_engine::api::FlowError;
 use chrono_flow_engine::query::policies::Refusal;
+use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Ledger, Unfit};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Edge, JobId, Need, UnixMs, form, limits};

@@ -3,7 +3,7 @@
 use crate::requests::forward::FORWARDED_MAX;
 use crate::state::queue::{ENTRY_BYTES_MAX, weight};
 use crate::state::shared::EngineHandle;
-use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::JobSpec;
 
 use super::one::Prepared;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::FlowError;
+use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Ledger, Repair};
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{JobId, JobSpec, Revision, Run};

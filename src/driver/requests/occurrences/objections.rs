@@ -2,8 +2,8 @@
 
 use crate::occurrences::reader::Reader;
 use crate::requests::flows::refusals::{Subject, refusal};
-use chrono_flow_engine::api::FlowError;
 use chrono_flow_engine::query::occurrences::repair::Objection;
+use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::Unfit;
 
 /// `field` is the one that names a step.

@@ -8,7 +8,7 @@ mod refusals;
 use async_trait::async_trait;
 
 use crate::state::shared::{EngineHandle, EngineState};
-use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester, TimerEdited, TimerInfo, TimerQueue, TimersApi};
+use chrono_flow_interface::{Changed, EngineError, JobChange, Requester, TimerEdited, TimerInfo, TimerQueue, TimersApi};
 use chrono_flow_ledger::{Command, Reply, TimerChange, TimerCommand};
 use chrono_flow_model::{JobId, JobSpec, RunId, TimerEdit, UnixMs, Values};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::state::parameters::{Rules, parents_in};
 use crate::state::shared::EngineState;
-use chrono_flow_engine::api::{EngineError, FlowError, JobChange};
+use chrono_flow_interface::{EngineError, FlowError, JobChange};
 use chrono_flow_ledger::{Command, Ledger, Reply, TimerCommand};
 use chrono_flow_model::level::TIMERS;
 use chrono_flow_model::{JobId, JobSpec, Values};

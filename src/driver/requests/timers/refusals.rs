@@ -1,7 +1,7 @@
 //! Checks the edits of timers before they are proposed, and words the ledger's results.
 
 use crate::state::parameters::Rules;
-use chrono_flow_engine::api::{EngineError, FlowError, TimerEdited};
+use chrono_flow_interface::{EngineError, FlowError, TimerEdited};
 use chrono_flow_ledger::{Ledger, TimerResult};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::{ENV_BYTES_MAX, TIMER_AHEAD_YEARS_MAX, TIMER_KEY_BYTES_MAX, TIMER_PAST_MS, TIMERS_BYTES_MAX};

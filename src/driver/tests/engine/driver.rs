@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use chrono_flow_consensus::{self as consensus, NoPeers, NodeConfig};
 use chrono_flow_driver::{self as driver, EngineConfig, EngineHandle, Machine, SharedLedger};
-use chrono_flow_engine::api::{EngineError, JobChange, Requester as Asker};
 use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow_engine::released::Engine;
+use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::{EngineError, JobChange, Requester as Asker};
 use chrono_flow_ledger::{Closing, Command, Lane, OpenRun, Reply, Request, encode_entry};
 use chrono_flow_model::runs::ending::sentence;
 use chrono_flow_model::{

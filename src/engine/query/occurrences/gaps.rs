@@ -7,8 +7,8 @@ use chrono_flow_model::occurrences::history::{Family, is_unscheduled};
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::{Job, Membership, Move, Occurrence, OccurrenceResult, Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
+use crate::fires;
 use crate::query::calendars::backfill::REACH_MS;
-use crate::timers;
 
 /// The fires of a job in (`after`, `to`] that none of these runs stands for.
 pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[Run]) -> Vec<Gap> {
@@ -30,7 +30,7 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
 
     let mut gaps = Vec::new();
     let mut due = Vec::new();
-    for entry in timers::agenda(ledger, job).walk(job.effective_from.max(after - REACH_MS), to) {
+    for entry in fires::agenda(ledger, job).walk(job.effective_from.max(after - REACH_MS), to) {
         match entry {
             Entry::Moved(moved) if moved.from.min(moved.to) > after && !has_run(moved.from) && !has_run(moved.to) => {
                 gaps.push(Gap::Moved(Move::clone(&moved)));
@@ -44,7 +44,7 @@ pub fn find(ledger: &Ledger, job: &Job, (after, to): (UnixMs, UnixMs), runs: &[R
     }
     let unknown = |fires| Gap::Unknown { fires, revision: job.revision, newest_done: None };
     // Before the last change of the calendar, closed and moved fires have left rows. Days outside `business_days` have not.
-    let plain = timers::fires(job).filter(|_| after > since && job.spec.business_days.is_empty());
+    let plain = fires::fires(job).filter(|_| after > since && job.spec.business_days.is_empty());
     gaps.extend(plain.iter().flat_map(|fires| without_run(fires, Reason::Unknown, (since, after.min(to)))).map(unknown));
     gaps.extend(without_run(&JobFires::chain(due), Reason::Unknown, (after, to)).into_iter().map(unknown));
     gaps

@@ -15,7 +15,7 @@ use chrono_flow_store::seal::Opened;
 pub const LISTED_MAX: usize = 10_000;
 pub const WHOLE_BYTES_MAX: usize = 1 << 20;
 
-/// The open and waiting runs that are due up to `at`, oldest first. Timers have rows of their own (PROTOCOL F9).
+/// The open and waiting runs that are due up to `at`, oldest first. NextFires have rows of their own (PROTOCOL F9).
 pub fn list(ledger: &Ledger, at: UnixMs) -> Vec<RunAtBackup> {
     let mut listed = Vec::from_iter(unended(ledger).filter(|run| run.scheduled_at <= at || run.trigger == Trigger::Manual).map(brief));
     listed.sort_by_key(|(at, ..)| *at);

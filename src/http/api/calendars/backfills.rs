@@ -12,7 +12,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::{json, query};
 use chrono_flow_api::views::fields::fields;
-use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_model::{BackfillAction, BackfillRequest, RunId};
 
 use super::current;

@@ -16,7 +16,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::{Request, Tags};
 use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
 use chrono_flow_api::views::fields::fields;
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError};
+use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError};
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{Calendar, CalendarRevision, Misfit, Revision, form};
 

@@ -11,7 +11,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
-use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
+use chrono_flow_interface::{ClusterInfo, JobMeasures, Measures};
 use chrono_flow_model::containers::Backend;
 use chrono_flow_model::{BackfillState, LockInfo, Permit, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;

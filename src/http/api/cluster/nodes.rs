@@ -11,7 +11,7 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::cluster::{NewMember, Transfer};
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{Misfit, WorkerId, WorkerInfo};
 

@@ -14,7 +14,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::{job_json, json};
 use chrono_flow_api::views::jobs::batch::{BatchResult, BatchResults, BatchWarnings, NewJobs};
-use chrono_flow_engine::api::{EngineError, JobChange};
+use chrono_flow_interface::{EngineError, JobChange};
 use chrono_flow_model::{JobId, Warning};
 
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {

@@ -19,7 +19,7 @@ use crate::why::job_of;
 use chrono_flow_api::views::jobs::shown_spec::ShownSpec;
 use chrono_flow_api::views::jobs::{Deleted, JobView};
 use chrono_flow_api::warnings::times::of_moves;
-use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::input::pairs;
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::text::alike::same;

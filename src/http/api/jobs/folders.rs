@@ -12,12 +12,12 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::kinds::{POLICY, rule_after_put};
 use chrono_flow_api::policy_warnings::of_policy;
 use chrono_flow_api::views::jobs::folders::FolderSettings;
 use chrono_flow_api::views::jobs::{FolderChanged, FolderListed};
-use chrono_flow_engine::api::Requester;
+use chrono_flow_documents::kinds::{POLICY, rule_after_put};
 use chrono_flow_engine::query::policies::job_in;
+use chrono_flow_interface::Requester;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::{Folder, FolderInfo, Misfit, Policy};
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
-use chrono_flow_engine::api::Sorting;
+use chrono_flow_interface::Sorting;
 use chrono_flow_model::jobs::order::{JobOrder, Place};
 use chrono_flow_model::{JobId, UnixMs};
 use chrono_flow_store::JobFilter;

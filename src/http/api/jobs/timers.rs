@@ -19,7 +19,7 @@ use crate::message::request::Request;
 use crate::message::{job_json, json};
 use chrono_flow_api::views::jobs::timers::{KeyedTimer, SetTimer, TimerBatch, TimerResult, TimerResults, TimerState, TimerView};
 use chrono_flow_api::views::open::Open;
-use chrono_flow_engine::api::{EngineError, JobChange, TimerEdited};
+use chrono_flow_interface::{EngineError, JobChange, TimerEdited};
 use chrono_flow_model::limits::TIMER_EDITS_MAX;
 use chrono_flow_model::{JobId, Misfit, TimerEdit, Trigger, UnixMs, form};
 

@@ -15,7 +15,7 @@ use crate::why::{self, Facts, LacksValues, MINUTE_MS, Present, Timers};
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
-use chrono_flow_engine::api::{EngineError, OccurrenceQuery};
+use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::{
     AuditRecord, BackfillRequest, DeadlineState, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::context::Context;
 use crate::message::problem::Problem;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::{Job, JobId, JobRecord, JobSpec, Revision, Run, UnixMs};
 use chrono_flow_store::{RunCursor, StoreError};

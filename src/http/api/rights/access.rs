@@ -10,8 +10,8 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_api::documents::settings::RULES_MAX;
 use chrono_flow_api::views::warnings::Warned;
+use chrono_flow_documents::settings::RULES_MAX;
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{AccessRule, Misfit};
 

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::message::form::Form;
 use crate::message::problem::Problem;
 use crate::message::query::folder_path;
-use chrono_flow_api::documents::settings::check_grant;
+use chrono_flow_documents::settings::check_grant;
 use chrono_flow_model::{Grant, GrantedJob, Misfit, Role};
 
 /// The grant that the user has chosen in a form.

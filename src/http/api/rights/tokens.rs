@@ -15,7 +15,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::warnings::Warned;
-use chrono_flow_engine::api::{EngineError, Requester};
+use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_model::rights::{actor, token};
 use chrono_flow_model::{Code, Grant, Misfit, Role, Sponsor, Token, UnixMs, Warning, limits};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineApi, EngineError, FlowError, Requester};
+use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineApi, EngineError, FlowError, Requester};
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::text::alike::meant;

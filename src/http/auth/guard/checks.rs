@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::auth::caller::Caller;
-use chrono_flow_engine::api::{EngineApi, EngineError, EngineSlot};
+use chrono_flow_interface::{EngineApi, EngineError, EngineSlot};
 use chrono_flow_model::settings::{Right, Setting, Users};
 use chrono_flow_model::{Job, JobId, Permit, Permits};
 use chrono_flow_store::HistoryReader;

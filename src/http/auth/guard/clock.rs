@@ -1,6 +1,6 @@
 //! Everybody may read the time. Only admins see and lift the wait after a wrong clock.
 
-use chrono_flow_engine::api::{ClockWait, Requester};
+use chrono_flow_interface::{ClockWait, Requester};
 use chrono_flow_model::UnixMs;
 
 use super::checks::{EngineGuard, Outcome};

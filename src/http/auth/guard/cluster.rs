@@ -1,6 +1,6 @@
 //! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
-use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Requester};
+use chrono_flow_interface::{BackupStart, ClusterInfo, Measures, Requester};
 use chrono_flow_model::trouble::{LISTED_MAX, grouped};
 use chrono_flow_model::{NodeId, Permit, Trouble, UnixMs};
 use chrono_flow_store::transfer::Dump;

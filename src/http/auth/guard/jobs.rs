@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
-use chrono_flow_engine::api::{Coming, EngineError, JobList, Plan, Requester, SortedJobs, Sorting};
+use chrono_flow_interface::{Coming, EngineError, JobList, Plan, Requester, SortedJobs, Sorting};
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::notifications::target::HIDDEN;

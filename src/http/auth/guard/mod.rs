@@ -2,7 +2,7 @@
 //! the caller may not do. Engine and database are private to this folder, so a handler can't make a call that has no method here.
 //!
 //! - `checks` has `EngineGuard`. `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have its methods, one file for
-//!   each trait of `engine::api`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
+//!   each trait of `interface`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
 //! - `flows` has those for flows and locks, and checks the edges and locks of a job.
 //! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
 //! - `history` has `StoreGuard`, which only reads. `secrets` has the methods for stored secrets.

@@ -1,6 +1,6 @@
 //! Restricts notification targets to those that the caller may use. Admins change all of them, and owners those of their folders.
 
-use chrono_flow_engine::api::{DeadlineQuery, EngineError, Notifications, NotificationsChange, Requester};
+use chrono_flow_interface::{DeadlineQuery, EngineError, Notifications, NotificationsChange, Requester};
 use chrono_flow_model::jobs::folder::{common_folder, folders_of};
 use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};

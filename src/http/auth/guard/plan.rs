@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use chrono_flow_engine::api::{EngineError, EngineSlot, Plan};
+use chrono_flow_interface::{EngineError, EngineSlot, Plan};
 use chrono_flow_model::UnixMs;
 use chrono_flow_platform::os::lock::Locked;
 

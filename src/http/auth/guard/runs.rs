@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use chrono_flow_engine::api::{EngineError, LiveOutput, Requester, Triggered};
+use chrono_flow_interface::{EngineError, LiveOutput, Requester, Triggered};
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::{JobId, Permit, Run, RunId};
 use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};

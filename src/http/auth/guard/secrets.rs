@@ -2,7 +2,7 @@
 
 use chrono_flow_api::views::secrets::SecretInfo;
 use chrono_flow_api::warnings::secrets::{file_wins, shared_user, target_secret_open};
-use chrono_flow_engine::api::{EngineError, FlowError, Requester};
+use chrono_flow_interface::{EngineError, FlowError, Requester};
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::settings::SECRET;
 use chrono_flow_model::{EnvValue, JobSpec, Target, Warning};

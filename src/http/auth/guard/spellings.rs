@@ -1,7 +1,7 @@
 //! Changes typed names to their stored spelling, among the jobs and folders that the caller may see. Rights are checked afterwards, on the
 //! result, and byte by byte. So a role on a folder never counts for its twin.
 
-use chrono_flow_engine::api::{EngineError, JobChange, Spellings};
+use chrono_flow_interface::{EngineError, JobChange, Spellings};
 use chrono_flow_model::Permit;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 

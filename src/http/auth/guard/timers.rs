@@ -4,7 +4,7 @@
 
 use chrono_flow_api::views::jobs::timers::{TimerDelay, TimerDelayKind, TimerQueueView, TimerState, TimerView};
 use chrono_flow_api::views::open::Open;
-use chrono_flow_engine::api::{EngineError, Relation, TimerEdited, TimerInfo, TimerQueue, TimerWait};
+use chrono_flow_interface::{EngineError, Relation, TimerEdited, TimerInfo, TimerQueue, TimerWait};
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::runs::size;
 use chrono_flow_model::{JobId, Permit, Permits, Timer, TimerEdit, UnixMs};

@@ -1,6 +1,6 @@
 //! Only admins manage workers and see their invitations.
 
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::settings::{DRAINED, INVITATION, SECRET, WORKER_LABELS};
 use chrono_flow_model::worker::LabelChange;

@@ -12,13 +12,13 @@ use crate::api::{hooks, targets};
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::{job_json, json};
-use chrono_flow_api::documents::kinds::{CALENDAR, HOOK, LOCK};
-use chrono_flow_api::documents::plan::Step;
-use chrono_flow_api::documents::preview::Outcome;
-use chrono_flow_api::documents::turns::{self, Obstacles};
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::fields::field;
-use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, JobChange};
+use chrono_flow_documents::kinds::{CALENDAR, HOOK, LOCK};
+use chrono_flow_documents::plan::Step;
+use chrono_flow_documents::preview::Outcome;
+use chrono_flow_documents::turns::{self, Obstacles};
+use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError, JobChange};
 use chrono_flow_model::{AccessRule, Folder, JobId};
 
 /// After this time, no further step begins. Proxies often give up after a minute.

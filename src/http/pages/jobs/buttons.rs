@@ -14,7 +14,7 @@ use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
-use chrono_flow_engine::api::JobChange;
+use chrono_flow_interface::JobChange;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{BackfillAction, Folder, JobId, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;

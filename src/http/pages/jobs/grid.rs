@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::{COLUMNS_MAX, Grid, folds};
-use chrono_flow_engine::api::{OccurrencePage, OccurrenceQuery};
+use chrono_flow_interface::{OccurrencePage, OccurrenceQuery};
 use chrono_flow_model::{Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{GridPage, View};

@@ -4,7 +4,7 @@ use futures::future::try_join_all;
 
 use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
-use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
 use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::{Job, JobId, Run, RunState, Scope, UnixMs};

@@ -15,7 +15,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_api::views::runs::RunNow;
-use chrono_flow_engine::api::EngineError;
+use chrono_flow_interface::EngineError;
 use chrono_flow_model::jobs::parameters::{Parameter, Refusal};
 use chrono_flow_model::{Job, JobId, Permit, Run, RunId, Values};
 use chrono_flow_ui::pages::job::{LaterSteps, StartPage, UNSET, VALUE, has_later_steps, start};

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use chrono_flow_engine::api::FailedFlows;
+use chrono_flow_interface::FailedFlows;
 use chrono_flow_model::fates::start_of;
 use chrono_flow_model::{JobId, Occurrence, Permit, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};

@@ -21,7 +21,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Outcome, Retry, Trouble};
 use crate::pages::visit::Visit;
-use chrono_flow_engine::api::Requester;
+use chrono_flow_interface::Requester;
 use chrono_flow_ui as ui;
 
 const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];

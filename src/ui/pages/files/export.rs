@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use crate::widgets::{copyable, plural, query_value};
-use chrono_flow_api::documents::export::Exported;
+use chrono_flow_documents::export::Exported;
 use chrono_flow_model::JobId;
 
 use super::pieces::{address, sentence, warning};

@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 
 use crate::widgets::{copyable, icon, input, select};
-use chrono_flow_api::documents::import::Importer;
-use chrono_flow_api::documents::pasted::{FORMATS, Pasted, TEXT_BYTES_MAX};
-use chrono_flow_api::documents::preview::{Outcome, Preview};
+use chrono_flow_documents::import::Importer;
+use chrono_flow_documents::pasted::{FORMATS, Pasted, TEXT_BYTES_MAX};
+use chrono_flow_documents::preview::{Outcome, Preview};
 
 use super::pieces::{address, sentence, warning};
 use super::plan;

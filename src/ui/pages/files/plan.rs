@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 
 use crate::widgets::{self, copyable, icon, mark, plural, prose};
-use chrono_flow_api::documents::plan::{Action, Step};
-use chrono_flow_api::documents::preview::{Messages, Outcome, Preview, Row};
+use chrono_flow_documents::plan::{Action, Step};
+use chrono_flow_documents::preview::{Messages, Outcome, Preview, Row};
 use chrono_flow_model::jobs::folder;
 
 use super::pieces::sentence;

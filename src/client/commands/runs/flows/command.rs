@@ -14,10 +14,10 @@ use crate::commands::runs::member::{Flow, JobFlow, Member, Step, warn_of_lost_wo
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Cause, JobId, On, RunId, RunState};
 
 use super::{advice, output, tree};

@@ -9,8 +9,9 @@ use crate::commands::runs::member::{Flow, Part, Step, state_name};
 use crate::failure::Failure;
 use crate::screen::{Screen, listed, or_empty};
 use crate::times;
-use chrono_flow_api::documents::fields::{after_in_words, some_of};
 use chrono_flow_api::views::open::Open;
+use chrono_flow_documents::fields::after_in_words;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Cause, On, Reason, RunState, Verdict};
 
 use super::advice::advise;

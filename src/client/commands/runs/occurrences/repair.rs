@@ -13,11 +13,11 @@ use crate::commands::runs::start::read_pairs;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, warn};
-use chrono_flow_api::documents::fields::some_of;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RepairedSummary, RunSummary};
 use chrono_flow_api::warnings::{reads_last_success, repair_lacks_last_success};
 use chrono_flow_model::occurrences::occurrence::redone_warning;
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Cause, JobId, JobSpec, OccurrenceResult, Reason, RunId, RunState};
 
 /// The newest time of the schedule is sought among this many occurrences.

@@ -1,7 +1,7 @@
 //! Nothing drops an accepted timer, and a backlog harms nobody.
 
 use chrono_flow_engine::gate::wait_of;
-use chrono_flow_engine::release::status::{TimerQueue, TimerWait, stall};
+use chrono_flow_engine::timers::status::{TimerQueue, TimerWait, stall};
 use chrono_flow_ledger::{Assign, Command, Forgive, Reply, Request};
 use chrono_flow_model::settings::{FOLDER, LOCK, POLICY, RESTORED};
 use chrono_flow_model::testing::mutation::{self, Mutation};

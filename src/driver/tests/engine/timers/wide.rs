@@ -1,6 +1,6 @@
 //! A timer counts with its steps and parts (PROTOCOL M6).
 
-use chrono_flow_engine::release::status::{TimerQueue, TimerWait};
+use chrono_flow_engine::timers::status::{TimerQueue, TimerWait};
 use chrono_flow_model::JobId;
 use serde_json::json;
 

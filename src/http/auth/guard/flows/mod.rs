@@ -2,7 +2,7 @@
 
 mod ties;
 
-use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
+use chrono_flow_interface::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Permit, Run, RunId, Step, UnixMs, Values, Warning};

@@ -3,7 +3,7 @@
 //! Rights are checked by name, before the ledger looks the name up. So a refusal does not tell whether a job or a lock exists.
 
 use crate::auth::guard::checks::{EngineGuard, Outcome};
-use chrono_flow_engine::api::{Changed, JobChange, Relation};
+use chrono_flow_interface::{Changed, JobChange, Relation};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Job, JobSpec, Permit};
 

@@ -3,7 +3,7 @@
 use futures::StreamExt;
 
 use crate::auth::guard::checks::{EngineGuard, Outcome};
-use chrono_flow_engine::api::{Changed, EngineError, JobChange};
+use chrono_flow_interface::{Changed, EngineError, JobChange};
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::{Job, JobId, JobSpec, Permit, Revision};

@@ -4,7 +4,7 @@
 
 mod allowed;
 
-use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::{Job, JobId, JobSpec, Permit, Warning};
 
 use super::checks::{EngineGuard, Outcome};

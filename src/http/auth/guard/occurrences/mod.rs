@@ -4,7 +4,7 @@ mod repairs;
 
 use std::sync::Arc;
 
-use chrono_flow_engine::api::{EngineError, OccurrencePage, OccurrenceQuery};
+use chrono_flow_interface::{EngineError, OccurrencePage, OccurrenceQuery};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{JobHealth, JobId, Occurrence, RunId, UnixMs};
 

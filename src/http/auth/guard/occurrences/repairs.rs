@@ -2,7 +2,7 @@
 
 use crate::auth::guard::checks::{EngineGuard, Outcome};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
-use chrono_flow_engine::api::{EngineError, FlowError, RepairPlan, Requester};
+use chrono_flow_interface::{EngineError, FlowError, RepairPlan, Requester};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};

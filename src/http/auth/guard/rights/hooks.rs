@@ -3,7 +3,7 @@
 //! The owner of a job also sees and deletes the hooks of other folders that start it.
 
 use crate::auth::guard::checks::{EngineGuard, Outcome};
-use chrono_flow_engine::api::{EngineApi, FlowError, Requester};
+use chrono_flow_interface::{EngineApi, FlowError, Requester};
 use chrono_flow_model::hooks::{Call, CallResult, Hook, HookAnswer, HookInfo, Refused};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
 use chrono_flow_model::text::alike::meant;

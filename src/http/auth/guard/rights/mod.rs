@@ -7,7 +7,7 @@
 mod audit;
 mod hooks;
 
-use chrono_flow_engine::api::{AuditEnd, EngineError, Requester};
+use chrono_flow_interface::{AuditEnd, EngineError, Requester};
 use chrono_flow_model::rights::actor::looks_like;
 use chrono_flow_model::rights::identity::granted;
 use chrono_flow_model::settings::{ACCESS, TOKEN};

@@ -12,7 +12,7 @@ use crate::message::reply::{self, Answer};
 use crate::pages::assets::hash;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::COLUMNS_MAX;
-use chrono_flow_engine::api::RepairPlan;
+use chrono_flow_interface::RepairPlan;
 use chrono_flow_model::occurrences::occurrence::StepResult;
 use chrono_flow_model::{JobId, Occurrence, RepairRequest, RunId};
 use chrono_flow_ui::pages::repair::cells::{Action, CellsPage, Day, DayPlan, Stage, cells};

@@ -1,0 +1,126 @@
+//! Occurrences, the health of jobs, and repairs.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use chrono_flow_engine::query::occurrences::repair::RepairPlan;
+use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
+use chrono_flow_store::RunCursor;
+
+use super::error::EngineError;
+use super::requester::Requester;
+
+#[async_trait]
+pub trait OccurrencesApi: Send + Sync + 'static {
+    /// A page of the occurrences that are due by now, newest first.
+    async fn occurrences(&self, _query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
+        Ok(OccurrencePage::default())
+    }
+    /// The occurrences of a root and its steps that this run belongs to. That of the root comes first.
+    async fn occurrences_with(&self, _run: RunId) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The occurrence that stands for each job in a list: its newest that was not excused, or the one that keeps it in trouble.
+    async fn last_occurrences(&self, _jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The last `count` occurrences of each of these jobs, the oldest first, without those that a calendar has skipped.
+    async fn recent_occurrences(&self, _jobs: &[JobId], _count: usize) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The occurrences of these jobs for these due times, with those of their roots and steps, and with their runs.
+    async fn families_at(&self, _times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The root and the due time of each flow that the ledger remembers without success, newest first. A repair may have done its work.
+    async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
+        Vec::new()
+    }
+    /// The health of this job, or of all, if they are in trouble. It needs no database.
+    fn jobs_in_trouble(&self, _job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
+        Vec::new()
+    }
+    /// Checks a repair, and finds the steps that it affects. It changes nothing.
+    async fn plan_repair(&self, _run: RunId, _request: RepairRequest, _requester: &Requester) -> Result<RepairPlan, EngineError> {
+        unsupported()
+    }
+    async fn repair(&self, _plan: RepairPlan, _requester: Requester) -> Result<Repaired, EngineError> {
+        unsupported()
+    }
+    /// Repeats the next timers and deliveries of a job that are not done, the oldest first.
+    async fn repeat_timers(&self, _job: JobId, _asked: RepeatTimers, _requester: Requester) -> Result<RepeatedTimers, EngineError> {
+        unsupported()
+    }
+    /// Gives them up, which ends their alarm.
+    async fn dismiss_timers(&self, _job: JobId, _requester: Requester) -> Result<(), EngineError> {
+        unsupported()
+    }
+}
+
+/// Selects occurrences by the key of their timer or delivery.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub enum KeyFilter {
+    #[default]
+    All,
+    Without,
+    Only(String),
+}
+
+impl KeyFilter {
+    pub fn accepts(&self, key: Option<&str>) -> bool {
+        match self {
+            KeyFilter::All => true,
+            KeyFilter::Without => key.is_none(),
+            KeyFilter::Only(wanted) => key == Some(wanted),
+        }
+    }
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct OccurrenceQuery {
+    pub job: Option<JobId>,
+    /// Only jobs that are now in this folder or below.
+    pub folder: Option<String>,
+    /// The folders that the caller may see. None for all.
+    pub within: Option<Vec<String>>,
+    pub key: KeyFilter,
+    /// Empty for all results.
+    pub results: Vec<OccurrenceResult>,
+    /// Due at or after this instant.
+    pub since: Option<UnixMs>,
+    /// Due before this instant.
+    pub until: Option<UnixMs>,
+    pub after: Option<OccurrenceCursor>,
+    pub limit: usize,
+}
+
+impl OccurrenceQuery {
+    /// The occurrences of a job, without its timers and deliveries.
+    pub fn without_timers(job: JobId) -> OccurrenceQuery {
+        OccurrenceQuery { job: Some(job), key: KeyFilter::Without, ..OccurrenceQuery::default() }
+    }
+}
+
+/// A position in a list of occurrences. Those of a root and its steps share the position of their lowest run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct OccurrenceCursor {
+    pub run: RunCursor,
+    /// The number of occurrences at this run that earlier pages have. 0: the next page begins below the run.
+    pub shown: u32,
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct OccurrencePage {
+    pub occurrences: Vec<Occurrence>,
+    /// None for the last page. A page that took long can be short or empty, and still have a next one.
+    pub next: Option<OccurrenceCursor>,
+    /// The database was down, so older occurrences are missing.
+    pub is_from_ledger: bool,
+}
+
+fn unsupported<T>() -> Result<T, EngineError> {
+    Err(EngineError::Conflict("this server can't repair occurrences".into()))
+}
