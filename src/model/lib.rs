@@ -8,6 +8,7 @@
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
 //! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure. `budget`: limits the work for a reader.
+//! - `filter`: selects jobs and runs for lists. `proxy_variables`: says which variable names the proxy for a host.
 //! - `ids`, `time`, `limits`, `text`: the basics.
 //! - `form`: checks JSON against the schema of a type. `input`: reads text from people.
 //!
@@ -22,6 +23,7 @@ pub(crate) mod calendars;
 pub mod containers;
 pub mod env_value;
 pub mod fates;
+pub mod filter;
 pub mod flows;
 pub mod form;
 pub mod hooks;
@@ -32,6 +34,7 @@ pub mod level;
 pub mod limits;
 pub mod notifications;
 pub mod occurrences;
+pub mod proxy_variables;
 pub mod rights;
 pub mod runs;
 pub mod schedule;
@@ -52,6 +55,7 @@ pub use calendars::date::{Date, Weekday};
 pub use calendars::marks::{Marks, Move, SkipOrder};
 pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
+pub use filter::{JobFilter, RunCursor, RunFilter};
 pub use flows::fields::{Edge, FanOut, Need, On, Stage};
 pub use flows::lock::{Lock, LockInfo, LockUser, Per};
 pub use flows::member::{Membership, StepEdge, Values};
@@ -61,10 +65,11 @@ pub use jobs::container::field::{Container, Login, Pull};
 pub use jobs::cores::Cores;
 pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy, Policy};
 pub use jobs::parameters::{ParameterRule, ParameterType};
-pub use jobs::revision::{Job, JobRecord};
+pub use jobs::revision::{Job, JobRecord, PastRevision};
 pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost, Overlap, RequestPart, Retry};
 pub use jobs::spec_text::SpecText;
 pub use jobs::warning::{Code, Warning};
+pub use limits::TIMERS_AT_TIME_MAX;
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
 pub use occurrences::deadline::{Deadline, DeadlineState};

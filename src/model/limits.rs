@@ -190,3 +190,5 @@ pub const JOBS_BYTES_MAX_DEFAULT: u64 = 512 << 20;
 pub const HISTORY_DAYS_DEFAULT: u32 = 30;
 pub const HISTORY_OCCURRENCES_DEFAULT: u32 = 10;
 pub const HISTORY_RUNS_DEFAULT: u64 = 10_000_000;
+/// A query by due time reads at most this many runs of timers for each job, time and state.
+pub const TIMERS_AT_TIME_MAX: usize = 100;

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use chrono_flow_api::backup::{NewFile, SECRET_FILE, UNFINISHED_FILE};
+use chrono_flow_api::backup::{SECRET_FILE, UNFINISHED_FILE};
+use chrono_flow_platform::os::new_file::NewFile;
 
 /// Returns the file with the secret. Creates it if it is missing.
 pub fn ensure(data_dir: &Path) -> Result<PathBuf> {

@@ -249,11 +249,12 @@ pub mod rpc {
 }
 
 pub mod store {
+    pub use chrono_flow_model::PastRevision;
     pub use chrono_flow_store::released::Store;
     pub use chrono_flow_store::{
         AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, ChangeRecord, Claim, Claim as Standing, JobFilter, JobPage, OutputRecord, PastPage,
-        PastRevision, RecordBatch, Recorded, RestoreMark, Result, Retention, RunCursor, RunFilter, RunRecord, SetAside, SettingRow,
-        SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
+        RecordBatch, Recorded, RestoreMark, Result, Retention, RunCursor, RunFilter, RunRecord, SetAside, SettingRow, SettingsChange, Step,
+        StoreError, StoredOutput, StoredSettings,
     };
     module! { postgres = chrono_flow_store::postgres: POOL_MAX_DEFAULT, PostgresConfig, PostgresStore, migrate }
     module! { sqlite = chrono_flow_store::sqlite: SqliteStore }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::node::setup::{block_on, take_data_dir};
-use chrono_flow_api::backup::{NewFile, SECRET_FILE, UNFINISHED_FILE};
+use chrono_flow_api::backup::{SECRET_FILE, UNFINISHED_FILE};
+use chrono_flow_platform::os::new_file::NewFile;
 use chrono_flow_platform::os::privacy;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::postgres::PostgresConfig;

@@ -7,9 +7,9 @@ use uuid::Uuid;
 
 use crate::node::setup::block_on;
 use chrono_flow_api::backup::{Contents, Head, Reader};
-use chrono_flow_engine::query::credentials::{self, Credentials};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::SettingRow;
+use chrono_flow_store::credentials::{self, Credentials};
 use chrono_flow_store::seal::Keys;
 use chrono_flow_store::transfer::{Batch, Cell, JOBS, RESTORED, RUNS, SETTINGS};
 

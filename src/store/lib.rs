@@ -2,8 +2,9 @@
 //! ledger is the authority (PROTOCOL A1, F).
 //!
 //! - `reader`, `writer` and `binding` are the interface: one trait for the API, one for the recorder, and one for the start of a node.
-//!   `filter` and `error` have the types that they share. `scan` finds runs by conditions that have no index.
-//! - `settings` has the rows of settings, and `seal` protects them. `transfer` reads and writes the whole database for backups.
+//!   `error` has their errors. `scan` finds runs by conditions that have no index.
+//! - `settings` has the rows of settings, and `seal` protects them. `credentials` finds those that let somebody in.
+//! - `transfer` reads and writes the whole database for backups.
 //! - `released` has the trait `Store`, for other programs.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
@@ -25,8 +26,8 @@ mod aside;
 mod binding;
 mod codec;
 mod counts;
+pub mod credentials;
 mod error;
-mod filter;
 mod position;
 pub mod postgres;
 mod reader;
@@ -38,11 +39,11 @@ pub mod sqlite;
 pub mod transfer;
 mod writer;
 
+pub use chrono_flow_model::{JobFilter, RunCursor, RunFilter};
 pub use error::{Result, StoreError};
-pub use filter::{JobFilter, RunCursor, RunFilter};
-pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput, TIMERS_AT_TIME_MAX, is_unsuccessful};
+pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput, is_unsuccessful};
 pub use settings::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
-pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, RecordBatch, Recorded, Retention, RunRecord, SetAside, Step};
+pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, RecordBatch, Recorded, Retention, RunRecord, SetAside, Step};
 
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;

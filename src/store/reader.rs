@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 
 use chrono_flow_model::{
-    AuditRecord, Fates, JobId, JobRecord, OutputPart, Reason, Revision, Run, RunId, RunState, Scope, TimerName, Unexplained, UnixMs,
+    AuditRecord, Fates, JobFilter, JobId, JobRecord, OutputPart, Reason, Revision, Run, RunCursor, RunFilter, RunId, RunState, Scope,
+    TimerName, Unexplained, UnixMs,
 };
 
 use super::error::Result;
-use super::filter::{JobFilter, RunCursor, RunFilter};
 
 /// How many audit records are read for one run.
 pub const AUDIT_OF_RUN_MAX: u32 = 10;
@@ -17,8 +17,6 @@ pub const AUDIT_OF_RUN_MAX: u32 = 10;
 pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
 /// A query reads at most this many runs of one flow.
 pub(super) const FLOW_RUNS_MAX: u32 = 250_000;
-/// A query by due time reads at most this many runs of timers for each job, time and state.
-pub const TIMERS_AT_TIME_MAX: usize = 100;
 /// A search passes over this many runs of backfills with one query.
 const PASSED_AT_ONCE: u32 = 1_000;
 

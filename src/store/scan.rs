@@ -11,9 +11,7 @@ use uuid::Uuid;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::runs::size;
 use chrono_flow_model::text::alike::same;
-use chrono_flow_model::{JobId, Run, RunId, Trigger};
-
-use super::filter::{RunCursor, RunFilter};
+use chrono_flow_model::{JobId, Run, RunCursor, RunFilter, RunId, Trigger};
 
 /// This many lists are read at once.
 const AT_ONCE: usize = 4;

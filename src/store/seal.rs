@@ -14,6 +14,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use chrono_flow_model::settings::named::{Name, Settings, in_words};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::settings::{SettingRow, SettingsChange};
@@ -24,9 +25,6 @@ const PURPOSE: &[u8] = b"chrono-flow settings 1";
 /// Each key encrypts only once, because each row has a new id.
 const NONCE: [u8; 12] = [0; 12];
 
-/// The kind and the name of a setting.
-pub type Name = (Box<str>, Box<str>);
-pub type Settings = BTreeMap<Name, Arc<str>>;
 /// A ledger number and an index.
 pub type Place = (u64, u64);
 
@@ -138,12 +136,6 @@ impl Opened {
     pub fn is_whole(&self) -> bool {
         self.missing.is_empty() && !self.needs_old_secret
     }
-}
-
-/// Names a setting for people. Anybody with access to the database may have written the name.
-pub fn in_words((kind, name): &Name) -> String {
-    const CHARS_MAX: usize = 100;
-    format!("{kind} {name}").trim_end().escape_debug().take(CHARS_MAX).collect()
 }
 
 fn name_of(row: &SettingRow) -> Name {

@@ -3,8 +3,7 @@
 use chrono_flow_engine::query::due;
 use chrono_flow_interface::released::Engine;
 use chrono_flow_interface::{CalendarsApi, JobChange, Requester as Asker};
-use chrono_flow_model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, Trigger};
-use chrono_flow_store::PastRevision;
+use chrono_flow_model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, PastRevision, Trigger};
 
 use crate::clocks::DAY;
 use crate::sim::Sim;

@@ -1,7 +1,7 @@
 //! The file of a backup: the cluster secret, and all rows of the database. It is the same for SQLite and PostgreSQL.
 //!
 //! - `frames` divides the file into parts with checksums. `format` says what the parts contain.
-//! - `contents` counts what a backup has. `new_file` writes a file whole or not at all.
+//! - `contents` counts what a backup has.
 //! - `tests` has the frozen bytes, and damages random files.
 //!
 //! Invariants:
@@ -12,14 +12,12 @@
 mod contents;
 mod format;
 mod frames;
-mod new_file;
 #[cfg(test)]
 mod tests;
 
 pub use contents::Contents;
 pub use format::{Head, Reader, Unfinished, Writer};
 pub use frames::{BackupError, MAGIC};
-pub use new_file::NewFile;
 
 /// The secret in the data directory of a server without `--role`.
 pub const SECRET_FILE: &str = "cluster-secret";

@@ -3,8 +3,8 @@
 use url::Url;
 
 use chrono_flow_model::flows::member::DATE_VARIABLE;
+use chrono_flow_model::proxy_variables::ProxyVariables;
 use chrono_flow_model::{Action, Code, EnvValue, HttpRequest, JobSpec, OnWorkerLost, Warning};
-use chrono_flow_platform::net::Proxies;
 
 use super::passwords;
 use super::script::{self, Command, Pipeline, base_name, program};
@@ -234,7 +234,8 @@ fn unused_proxy(spec: &JobSpec, request: &HttpRequest) -> Option<Warning> {
     let value = |value: &EnvValue| match value {
         EnvValue::Text(text) | EnvValue::Secret(text) => text.clone(),
     };
-    let (proxies, url) = (Proxies::of(spec.env.iter().map(|(name, it)| (name.clone(), value(it)))), Url::parse(&request.url).ok()?);
+    let proxies = ProxyVariables::of(spec.env.iter().map(|(name, given)| (name.clone(), value(given))));
+    let url = Url::parse(&request.url).ok()?;
     let text = format!("As in curl, `{}` has no effect on this request, so it uses no proxy.", proxies.unused_for(&url)?);
     let remedy = format!("Set `{}_proxy` in `env`, or `CHRONO_FLOW_COMPAT=proxy` on the workers.", url.scheme());
     Some(Code::ProxyUnused.warn(text, remedy).at("env"))

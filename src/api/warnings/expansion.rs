@@ -2,8 +2,8 @@
 
 use chrono_flow_model::form::nearest;
 use chrono_flow_model::jobs::request::template;
+use chrono_flow_model::proxy_variables::is_proxy_variable;
 use chrono_flow_model::{Code, JobSpec, Warning};
-use chrono_flow_platform::net::Proxies;
 
 /// Like the proxy variables, these act on a request without being named in it.
 const SETTINGS: [&str; 3] = ["SSL_CERT_FILE", "SSL_CERT_DIR", "TRACEPARENT"];
@@ -25,7 +25,7 @@ pub fn warning(spec: &JobSpec) -> Option<Warning> {
         };
         return Some(Code::UnknownName.warn(text, remedy).at(*field));
     }
-    let is_used = |name: &str| names.iter().any(|(_, used)| *used == name) || Proxies::is_variable(name) || SETTINGS.contains(&name);
+    let is_used = |name: &str| names.iter().any(|(_, used)| *used == name) || is_proxy_variable(name) || SETTINGS.contains(&name);
     let name = declared.into_iter().find(|name| !is_used(name))?;
     let text = format!("The request does not use the parameter `{name}`, so the server never gets its value.");
     let remedy = format!("Write `${{{name}}}` in path, query, a header or the body, with `http.expand`.");

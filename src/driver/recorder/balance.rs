@@ -13,9 +13,9 @@ use chrono_flow_engine::query::{due, live_runs};
 use chrono_flow_ledger::{Command, Lane, Ledger};
 use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{JobId, Revision, Run, RunState, Unexplained, UnixMs};
+use chrono_flow_model::{JobId, PastRevision, Revision, Run, RunState, Unexplained, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{PastRevision, RunCursor, RunFilter, RunRecord};
+use chrono_flow_store::{RunCursor, RunFilter, RunRecord};
 
 /// How long after its instant a run is counted.
 const LAG_MS: i64 = 3_000;

@@ -10,7 +10,7 @@ use crate::state::peers::keys;
 use crate::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::core::WORKERS_COME_MS;
-use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
+use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_interface::ClockApi;
 use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Lane, Ledger, Reply, TimerCommand};
 use chrono_flow_model::level::{MARKED_IMPORTS, level_max};
@@ -23,7 +23,7 @@ use chrono_flow_model::{JobId, JobRecord};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::{Claim, Step, StoreError, StoredSettings, TimerBatch};
 
-use super::timers;
+use super::{timers, unsealed};
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
@@ -181,13 +181,13 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
         opened.settings.remove(&(INVITED_WORKER.name.into(), OWN_WORKER.into()));
     }
     if let Some(mark) = stored.mark {
-        record_unknown(inner, open_runs::rows(&opened, mark.backup_at)).await?;
+        record_unknown(inner, unsealed::open_rows(&opened, mark.backup_at)).await?;
     }
     for name in &opened.left_out {
         log::error!("a setting in the database is left out, because it is missing, was changed, or needs another cluster secret: {name}");
     }
     let (mut chunk, mut bytes) = (Vec::new(), 0);
-    for (kind, key, text) in recorded::to_import(opened, stored.mark, audit.first()) {
+    for (kind, key, text) in unsealed::to_import(opened, stored.mark, audit.first()) {
         if bytes >= ENTRY_BYTES_MAX {
             propose(inner, Command::ImportSettings(std::mem::take(&mut chunk))).await?;
             bytes = 0;

@@ -1,6 +1,6 @@
 //! The recorder: copies the ledger into the database.
 //!
-//! - `begin`: claims the database, and imports its settings and jobs into a new ledger.
+//! - `begin`: claims the database, and imports its settings and jobs into a new ledger. `unsealed` chooses those settings.
 //! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
 //! - `timers`: the lane of timers, and their import.
 //! - `settings`: keeps the sealed settings up to date. `audit`: writes the audit records.
@@ -20,3 +20,4 @@ pub(super) mod settings;
 pub(super) mod successes;
 pub(super) mod tasks;
 pub(super) mod timers;
+mod unsealed;

@@ -16,8 +16,8 @@ use crate::state::shared::EngineState;
 use crate::volatile::database::SettingsSeen;
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_ledger::SettingsMap;
+use chrono_flow_model::settings::named::Settings;
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::seal::Settings;
 
 use super::revisions;
 

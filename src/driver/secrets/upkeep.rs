@@ -8,11 +8,11 @@ use crate::state::shared::{EngineState, SealsSeen};
 use chrono_flow_ledger::{Command, Ledger, SecretCommand, SettingsMap};
 use chrono_flow_model::Trouble;
 use chrono_flow_model::secrets::{SealFit, SecretKeys};
+use chrono_flow_model::settings::named::Settings;
 use chrono_flow_model::settings::sealed_at;
 use chrono_flow_model::trouble::trouble;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
-use chrono_flow_store::seal::Settings;
 
 /// The new seals in one entry of the log end after this size.
 const ENTRY_BYTES: usize = 256 * 1024;

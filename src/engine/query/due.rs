@@ -9,8 +9,7 @@ use crate::fires::queue::JobQueue;
 use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
 use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::{Agenda, Entry, JobFires, ScheduleCache};
-use chrono_flow_model::{Job, JobId, JobRecord, Move, Run, Scope, Trigger, UnixMs, WhenClosed};
-use chrono_flow_store::PastRevision;
+use chrono_flow_model::{Job, JobId, JobRecord, Move, PastRevision, Run, Scope, Trigger, UnixMs, WhenClosed};
 
 /// Over how many five-minute steps one row of skipped runs can spread: about a year.
 const STEPS_MAX: i32 = 100_000;

@@ -4,8 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::{JobId, Run, RunId, RunState, UnixMs};
-use chrono_flow_store::{RunCursor, RunFilter};
+use chrono_flow_model::{JobId, Run, RunCursor, RunFilter, RunId, RunState, UnixMs};
 
 /// Matching runs after the cursor `after`, newest first. Ignores the state of open runs, because their workers know it better. Returns at
 /// most `limit` ended runs.

@@ -27,5 +27,3 @@ pub mod target_health;
 pub mod time_zones;
 pub mod troubles;
 pub mod upcoming;
-
-pub use recorded::credentials;

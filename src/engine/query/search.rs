@@ -9,8 +9,7 @@ use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::settings::POLICY;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, UnixMs};
-use chrono_flow_store::JobFilter;
+use chrono_flow_model::{Folder, FolderInfo, Job, JobFilter, JobId, UnixMs};
 
 /// Jobs in the order of their ids.
 #[derive(Clone, PartialEq, Debug, Default)]

@@ -8,8 +8,7 @@ use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
 use chrono_flow_model::jobs::order::{JobOrder, Place, SortBy, name_key};
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::text::alike::same;
-use chrono_flow_model::{Job, JobId, UnixMs};
-use chrono_flow_store::JobFilter;
+use chrono_flow_model::{Job, JobFilter, JobId, UnixMs};
 
 use super::search;
 use super::upcoming::HeldUp;

@@ -47,3 +47,10 @@ impl JobRecord {
         self.spec.as_ref()?.read().ok()
     }
 }
+
+/// A revision, and the instant up to which it was in force.
+#[derive(Clone, PartialEq, Debug)]
+pub struct PastRevision {
+    pub job: JobRecord,
+    pub replaced_at: UnixMs,
+}

@@ -9,10 +9,10 @@ use anyhow::{Context, Result};
 
 use crate::config::{SecretConfig, WorkerConfig};
 use crate::node::setup::host_name;
-use chrono_flow_api::backup::NewFile;
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_interface::{ClockApi, ClusterApi, EngineError, Requester, WorkersApi};
 use chrono_flow_model::{Invitation, WorkerId};
+use chrono_flow_platform::os::new_file::NewFile;
 
 const WORKERS: &str = "worker-*";
 const USES: u32 = 1_000;

@@ -2,13 +2,13 @@
 //!
 //! Invariant: a secret that the stack has made is never overwritten, because the volume has its only copy.
 
+use chrono_flow_platform::os::new_file::NewFile;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
 use crate::config::{CLUSTER_SECRET_VARIABLE, ControllerConfig, DATABASE_PASSWORD_VARIABLE, SecretConfig};
 use crate::node::own_secret;
-use chrono_flow_api::backup::NewFile;
 
 /// The file for `POSTGRES_PASSWORD_FILE`. It has a copy of the password in use, which may come from `.env`.
 const FOR_POSTGRES: &str = "secrets/postgres-password";

@@ -1,7 +1,7 @@
 //! The one way out: every connection to a server that is not a node of the cluster begins here. `tls::trust` decides whose certificates
 //! count.
 //!
-//! - `address` reads URLs, `proxy` the proxy variables, `reach` classifies IP addresses, and `failure` says what a failure means.
+//! - `address` reads URLs, `proxy` chooses a proxy, `reach` classifies IP addresses, and `failure` says what a failure means.
 //! - `dial` makes connections, directly by `tcp` or through a proxy by `tunnel`. `http` sends requests over them, each as a `link`.
 //! - `spelling` keeps the case of header names. `blocking` runs name lookups and reads files beside the runtime.
 //!

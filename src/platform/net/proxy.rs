@@ -1,10 +1,8 @@
-//! The proxy variables, with the meaning that curl gives them: see "Environment" in curl(1).
+//! Chooses the proxy for a connection, by a flag or by the proxy variables, and reads its address.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
-
-use ipnet::IpNet;
 use url::{Host, Url};
+
+use chrono_flow_model::proxy_variables::ProxyVariables;
 
 use super::failure::{Cause, Failure};
 
@@ -14,7 +12,7 @@ const PORT_DEFAULT: u16 = 1080;
 /// The proxy variables of a process. The default has none.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Proxies {
-    variables: BTreeMap<String, String>,
+    variables: ProxyVariables,
     spares_this_machine: bool,
     /// The first proxy variable counts for every scheme.
     takes_any: bool,
@@ -48,13 +46,7 @@ impl Proxies {
     }
 
     pub fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
-        let variables = variables.filter(|(name, value)| Proxies::is_variable(name) && !value.is_empty()).collect();
-        Proxies { variables, ..Proxies::default() }
-    }
-
-    /// Whether a variable of this name can matter.
-    pub fn is_variable(name: &str) -> bool {
-        name.rsplit_once('_').is_some_and(|(_, end)| end.eq_ignore_ascii_case("proxy"))
+        Proxies { variables: ProxyVariables::of(variables), ..Proxies::default() }
     }
 
     /// One proxy for all hosts.
@@ -74,32 +66,20 @@ impl Proxies {
         Proxies { takes_any: true, ..self }
     }
 
-    fn of_any_scheme(&self) -> Option<(&String, &String)> {
-        ["ALL_PROXY", "all_proxy", "HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
-            .iter()
-            .find_map(|name| self.variables.get_key_value(*name))
-    }
-
-    /// The name and value of a variable. Lower case wins. `HTTP_PROXY` does not count, because web servers set it from a request's header.
-    fn variable(&self, name: &str) -> Option<(&String, &String)> {
-        let upper = || self.variables.get_key_value(&name.to_ascii_uppercase()).filter(|_| name != "http_proxy");
-        self.variables.get_key_value(name).or_else(upper)
-    }
-
     fn is_exempt(&self, host: &Host) -> bool {
         let is_here = match host {
             Host::Domain(name) => name == "localhost",
             Host::Ipv4(ip) => ip.is_loopback(),
             Host::Ipv6(ip) => ip.is_loopback(),
         };
-        (is_here && self.spares_this_machine) || self.variable("no_proxy").is_some_and(|(_, list)| is_listed(host, list))
+        (is_here && self.spares_this_machine) || self.variables.exempts(host)
     }
 
     /// The proxy for a host and a scheme such as `https` or `smtp`.
     pub(super) fn choose(&self, scheme: &str, host: &Host) -> Result<Option<Proxy>, Failure> {
         let by_flag = self.by_flag.as_ref().map(|(flag, url)| (flag, url));
-        let named = by_flag.or_else(|| self.variable(&format!("{scheme}_proxy"))).or_else(|| self.variable("all_proxy"));
-        let named = self.of_any_scheme().filter(|_| self.takes_any).or(named);
+        let named = by_flag.or_else(|| self.variables.of_scheme(scheme));
+        let named = self.variables.of_any_scheme().filter(|_| self.takes_any).or(named);
         let Some((variable, value)) = named.filter(|_| !self.is_exempt(host)) else { return Ok(None) };
         let invalid = || {
             let allowed = "http://HOST:PORT, also with https://, socks5:// or socks5h://, and with USER:PASSWORD@ in percent-encoding";
@@ -126,35 +106,15 @@ impl Proxies {
 
     /// The variable from which a user may expect a proxy for this URL, although none is used.
     pub fn unused_for(&self, url: &Url) -> Option<&str> {
-        let host = &url.host()?.to_owned();
-        let is_direct = !self.is_exempt(host) && matches!(self.choose(url.scheme(), host), Ok(None));
-        self.of_any_scheme().filter(|_| is_direct).map(|(name, _)| name.as_str())
+        if self.is_exempt(&url.host()?.to_owned()) || self.apply_to(url) {
+            return None;
+        }
+        self.variables.unused_for(url)
     }
-}
-
-/// Whether `no_proxy` covers a host. A name covers its subdomains, and a network its addresses. Names are not resolved.
-fn is_listed(host: &Host, list: &str) -> bool {
-    let covers = |entry: &str, ip: IpAddr| {
-        let entry = entry.trim_matches(['[', ']']);
-        entry.parse() == Ok(ip) || entry.parse::<IpNet>().is_ok_and(|network| network.contains(&ip))
-    };
-    let mut entries = list.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
-    list.trim() == "*"
-        || entries.any(|entry| match host {
-            Host::Ipv4(ip) => covers(entry, (*ip).into()),
-            Host::Ipv6(ip) => covers(entry, (*ip).into()),
-            Host::Domain(name) => {
-                let front = name.trim_end_matches('.').strip_suffix(&entry.trim_matches('.').to_ascii_lowercase());
-                front.is_some_and(|front| front.is_empty() || front.ends_with('.'))
-            }
-        })
 }
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
-
     use super::*;
 
     fn proxies(variables: &str) -> Proxies {
@@ -185,28 +145,5 @@ mod tests {
         assert_eq!(chosen(&proxies("http_proxy=a").except_for_this_machine(), "http://127.0.0.2"), "direct");
         let refusal = chosen(&proxies("http_proxy=ftp://u:hidden@a"), "http://x");
         assert!(refusal.starts_with("`http_proxy` is not a valid proxy") && !refusal.contains("hidden"), "{refusal}");
-    }
-
-    #[test]
-    fn no_proxy_covers_subdomains_and_networks() {
-        let list = "Corp.example, .lan.,10.0.0.0/8 192.168.1.1,fd00::/8";
-        for host in ["corp.example", "sso.corp.example.", "lan", "a.lan", "10.9.9.9", "192.168.1.1", "[fd00::1]"] {
-            assert!(is_listed(&Host::parse(host).unwrap(), list), "{host}");
-        }
-        for host in ["notcorp.example", "corp.example.com", "11.0.0.1", "192.168.1.10", "[fe00::1]"] {
-            assert!(!is_listed(&Host::parse(host).unwrap(), list), "{host}");
-            assert!(is_listed(&Host::parse(host).unwrap(), "*"), "{host}");
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
-
-        #[test]
-        fn a_name_in_no_proxy_covers_whole_labels(front in "[a-z]{1,3}", name in r"[a-z]{1,3}(\.[a-z]{1,3})?", gap in "[, ]{1,3}") {
-            let is_covered = |host: String| is_listed(&Host::Domain(host), &format!("10.0.0.0/8{gap}{name}{gap}"));
-            let (below, joined) = (format!("{front}.{name}"), format!("{front}{name}"));
-            prop_assert!(is_covered(name.clone()) && is_covered(below) && !is_covered(joined));
-        }
     }
 }

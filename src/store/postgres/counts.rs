@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use tokio_postgres::Client;
 
+use crate::PastPage;
 use crate::codec::note_unreadable;
 use crate::counts::Counts;
 use crate::position::{signed, unsigned};
-use crate::{PastPage, PastRevision};
 use chrono_flow_model::fates::{start_of, step_of};
-use chrono_flow_model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{Fates, JobId, PastRevision, Revision, RunState, Scope, Unexplained, UnixMs};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;

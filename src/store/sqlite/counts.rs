@@ -7,9 +7,9 @@ use super::sql::sql;
 use crate::codec::note_unreadable;
 use crate::counts::Counts;
 use crate::position::{signed, unsigned};
-use crate::{PastPage, PastRevision, Result};
+use crate::{PastPage, Result};
 use chrono_flow_model::fates::{start_of, step_of};
-use chrono_flow_model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{Fates, JobId, PastRevision, Revision, RunState, Scope, Unexplained, UnixMs};
 
 /// How many counts one call of `prune` removes.
 const PRUNED_MAX: u32 = 10_000;

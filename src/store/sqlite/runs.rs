@@ -15,8 +15,9 @@ use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::{FLOW_RUNS_MAX, TIMERS_AT_TIME_MAX, final_states};
+use crate::reader::{FLOW_RUNS_MAX, final_states};
 use crate::{RecordBatch, Recorded, Result, RunCursor, RunFilter, RunRecord, Step, StoreError};
+use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
 use super::aside::set_aside;

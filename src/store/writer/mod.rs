@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
-use chrono_flow_model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, JobId, JobRecord, OutputPart, PastRevision, Revision, Run, RunCursor, RunId, Scope, Unexplained, UnixMs,
+};
 
 use super::binding::ClusterBinding;
 use super::error::Result;
-use super::filter::RunCursor;
 use super::reader::HistoryReader;
 use super::settings::{SettingsChange, StoredSettings};
 use timers::{StoredTimer, TimerBatch, TimersWritten};
@@ -228,13 +229,6 @@ pub struct Pruned {
 pub struct HistorySize {
     pub runs: u64,
     pub output_bytes: u64,
-}
-
-/// A revision, and the instant up to which it was in force.
-#[derive(Clone, PartialEq, Debug)]
-pub struct PastRevision {
-    pub job: JobRecord,
-    pub replaced_at: UnixMs,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]

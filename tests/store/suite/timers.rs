@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
 use chrono_flow_model::{JobId, Run, RunState, Timer, TimerName, Trigger, Values};
 use chrono_flow_store::TimerBatchKind::{Anew, EndOfAnew};
 use chrono_flow_store::TimersWritten::{self, Done, Lost, Partly};
-use chrono_flow_store::{HistoryWriter, Retention, RunCursor, RunFilter, Spared, Step, StoreError, TIMERS_AT_TIME_MAX, TimerBatch};
+use chrono_flow_store::{HistoryWriter, Retention, RunCursor, RunFilter, Spared, Step, StoreError, TimerBatch};
 
 use super::{Harness, LEDGER, NOON, change, job, open_fresh, record, run, spec};
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use chrono_flow_model::HttpRequest;
+use chrono_flow_model::proxy_variables::is_proxy_variable;
 use chrono_flow_platform::net::{Client, Dialer, Proxies, Spelling};
 use chrono_flow_platform::os::compat::{self, Old};
 use chrono_flow_platform::tls::trust::TrustPaths;
@@ -34,7 +35,7 @@ pub(super) struct Route {
 
 impl Route {
     pub(super) fn of(job: &HttpRequest, variables: Variables) -> Route {
-        let proxies = Proxies::of(variables.0.iter().filter(|(name, _)| Proxies::is_variable(name)).cloned());
+        let proxies = Proxies::of(variables.0.iter().filter(|(name, _)| is_proxy_variable(name)).cloned());
         Route {
             proxies: if variables.get(compat::VARIABLE).is_some_and(|text| Old::Proxy.is_in(text)) {
                 proxies.for_any_scheme()

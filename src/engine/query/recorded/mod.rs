@@ -1,18 +1,14 @@
-//! Chooses the settings that go into the database, and those that a new ledger gets from it (PROTOCOL A5, F8).
-//! `credentials` finds those that let somebody in. `open_runs` and `backfills` carry the work that has not ended.
+//! Chooses the settings that go into the database, and names those that a new ledger did not get from it (PROTOCOL A5, F8).
+//! `open_runs` and `backfills` carry the work that has not ended.
 
 pub mod backfills;
-pub mod credentials;
 pub mod open_runs;
 
-use serde::Serialize;
-
-use chrono_flow_ledger::{Ledger, Restored, SettingsOrigin};
-use chrono_flow_model::settings::{AUDIT_NEWEST, Backup, RESTORED, SETTINGS_ORIGIN, UNREADABLE_JOBS, backup_of};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::settings::named::{Settings, in_words};
+use chrono_flow_model::settings::{Backup, UNREADABLE_JOBS, backup_of};
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerInfo};
-use chrono_flow_store::RestoreMark;
-use chrono_flow_store::seal::{self, Opened, Settings};
+use chrono_flow_model::{Trouble, UnixMs, WorkerInfo};
 
 use super::troubles::trouble;
 
@@ -37,29 +33,10 @@ pub fn settings(ledger: &Ledger) -> Settings {
     ledger.all_settings().iter().filter(|((kind, _), _)| is_recorded(kind)).map(|(name, text)| (name.clone(), text.clone())).collect()
 }
 
-/// The settings of a new ledger, in the order of their import. `audit` is the newest record in the database.
-pub fn to_import(opened: Opened, mark: Option<RestoreMark>, audit: Option<&AuditRecord>) -> Vec<(Box<str>, Box<str>, Box<str>)> {
-    let own = |kind: &str, text: String| (kind.into(), "".into(), text.into());
-    let restored = mark.map(|mark| own(RESTORED.name, json(&Restored { backup_at: mark.backup_at, resumed_after: None })));
-    // Each ledger counts its records from 1. The first one gets this hash as that of its predecessor.
-    let audit = audit.map(|newest| own(AUDIT_NEWEST.name, format!("0 {}", newest.hash)));
-    let origin = SettingsOrigin { ledger: opened.place.map(|(ledger, _)| ledger), missing: opened.missing };
-    let settings = opened.settings.into_iter().filter_map(|((kind, key), text)| match backup_of(&kind) {
-        Backup::Whole | Backup::Credential => Some((kind, key, Box::from(&*text))),
-        Backup::ResetTo(text) => Some((kind, key, text.into())),
-        Backup::NotImported | Backup::Never => None,
-    });
-    restored.into_iter().chain(audit).chain(settings).chain([own(SETTINGS_ORIGIN.name, json(&origin))]).collect()
-}
-
-fn json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("it has only numbers and texts")
-}
-
 /// The settings that this ledger could not import, and that nobody has set again.
 pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
     let origin = (now.since(ledger.founded_at()) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
-    origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(seal::in_words).collect()
+    origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(in_words).collect()
 }
 
 /// The ids of the jobs that this ledger could not import, in its first week.

@@ -5,17 +5,15 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use chrono_flow_ledger::{Group, Ledger};
-use chrono_flow_model::fates::step_of;
+use chrono_flow_model::settings::named::Settings;
 use chrono_flow_model::settings::{OPEN_ROWS, OPEN_RUNS, RunAtBackup};
 use chrono_flow_model::{Outcome, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
-use chrono_flow_store::RunRecord;
-use chrono_flow_store::seal::Opened;
 
 /// About as many as fit into one entry.
 pub const LISTED_MAX: usize = 10_000;
 pub const WHOLE_BYTES_MAX: usize = 1 << 20;
 
-/// The open and waiting runs that are due up to `at`, oldest first. NextFires have rows of their own (PROTOCOL F9).
+/// The open and waiting runs that are due up to `at`, oldest first. Timers have rows of their own (PROTOCOL F9).
 pub fn list(ledger: &Ledger, at: UnixMs) -> Vec<RunAtBackup> {
     let mut listed = Vec::from_iter(unended(ledger).filter(|run| run.scheduled_at <= at || run.trigger == Trigger::Manual).map(brief));
     listed.sort_by_key(|(at, ..)| *at);
@@ -78,16 +76,19 @@ fn blank((due, id, job, job_name, job_revision, trigger, attempt, retry_of): Run
     Run { job_name, job_revision, attempt, retry_of, ..Run::blank(id, job, trigger, due, RunState::Skipped) }
 }
 
-/// The rows of both lists. They have the lowest index, so the report of a worker replaces them (PROTOCOL F1).
-pub fn rows(opened: &Opened, at: UnixMs) -> Vec<RunRecord> {
-    let text = |kind: &str| opened.settings.get(&(kind.into(), "".into()));
+/// The runs of both lists in the settings of a backup that was made at `at`. Their results are unknown.
+pub fn unknown(settings: &Settings, at: UnixMs) -> Vec<Run> {
+    let text = |kind: &str| settings.get(&(kind.into(), "".into()));
     let whole: Vec<Run> = text(OPEN_ROWS.name).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let listed: Vec<RunAtBackup> = text(OPEN_RUNS.name).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let mut ids = BTreeSet::new();
-    let row = |mut run: Run| {
-        run.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), at));
-        let fire = matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp).then_some((step_of(run.scheduled_at), 1));
-        RunRecord { fires: Vec::from_iter(fire), ..RunRecord::new(0, run) }
-    };
-    whole.into_iter().chain(listed.into_iter().map(blank)).filter(|run| ids.insert(run.id)).map(row).collect()
+    let mut runs = Vec::new();
+    for mut run in whole.into_iter().chain(listed.into_iter().map(blank)) {
+        // A run can be in both lists. Its whole row comes first, and counts.
+        if ids.insert(run.id) {
+            run.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), at));
+            runs.push(run);
+        }
+    }
+    runs
 }

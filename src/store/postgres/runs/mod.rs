@@ -14,8 +14,9 @@ use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_page};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::{FLOW_RUNS_MAX, TIMERS_AT_TIME_MAX, final_states};
+use crate::reader::{FLOW_RUNS_MAX, final_states};
 use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
+use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
 use super::claim::Lane;

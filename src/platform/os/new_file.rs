@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use chrono_flow_platform::os::privacy;
+use super::privacy;
 
 /// Until `finish`, the name ends with `.partial`. Dropping it removes that file. After a kill, the next attempt reuses it.
 pub struct NewFile {

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::rights::grant::covers;
-use chrono_flow_model::text::alike::{folded, same};
-use chrono_flow_model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
+use crate::jobs::folder::lies_in;
+use crate::rights::grant::covers;
+use crate::text::alike::{folded, same};
+use crate::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobFilter {
@@ -74,11 +74,13 @@ pub struct RunFilter {
 
 impl RunFilter {
     /// The lowest and the highest id of its jobs.
-    pub(crate) fn jobs(&self) -> (i64, i64) {
+    #[doc(hidden)]
+    pub fn jobs(&self) -> (i64, i64) {
         self.job.map_or((i64::MIN, i64::MAX), |job| (job.0, job.0))
     }
 
-    pub(crate) fn state_names(&self) -> Vec<&'static str> {
+    #[doc(hidden)]
+    pub fn state_names(&self) -> Vec<&'static str> {
         RunState::ALL.into_iter().filter(|state| self.states.is_empty() || self.states.contains(state)).map(RunState::name).collect()
     }
 }
@@ -94,7 +96,8 @@ pub struct RunCursor {
 
 impl RunCursor {
     /// Below all runs.
-    pub(crate) const BOTTOM: RunCursor = RunCursor { scheduled_at: UnixMs(i64::MIN), attempt: 0, id: RunId(uuid::Uuid::nil()) };
+    #[doc(hidden)]
+    pub const BOTTOM: RunCursor = RunCursor { scheduled_at: UnixMs(i64::MIN), attempt: 0, id: RunId(uuid::Uuid::nil()) };
 
     /// The position of a run. A newer run has a greater one.
     pub fn of(run: &Run) -> RunCursor {
@@ -102,7 +105,8 @@ impl RunCursor {
     }
 
     /// The position at which a list begins: it has only runs below it.
-    pub(crate) fn top(until: Option<UnixMs>, after: Option<RunCursor>) -> RunCursor {
+    #[doc(hidden)]
+    pub fn top(until: Option<UnixMs>, after: Option<RunCursor>) -> RunCursor {
         let below_all_of = |scheduled_at| RunCursor { scheduled_at, attempt: 0, id: RunId(uuid::Uuid::nil()) };
         let end = below_all_of(until.unwrap_or(UnixMs(i64::MAX)));
         after.map_or(end, |after| after.min(end))

@@ -5,8 +5,9 @@ use uuid::Uuid;
 
 use chrono_flow_model::settings::{Backup, HOOK_KEY, INVITATION, INVITED_WORKER, TOKEN, backup_of};
 use chrono_flow_model::{Invitation, InvitedWorker, Token, WorkerId};
-use chrono_flow_store::SettingRow;
-use chrono_flow_store::seal::{Keys, Opened};
+
+use super::seal::{Keys, Opened};
+use super::settings::SettingRow;
 
 pub struct Credentials {
     /// With their ids. Includes the sessions of browsers.
