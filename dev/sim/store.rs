@@ -8,13 +8,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
-    AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Timer, Unexplained, UnixMs,
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Timer, TimerName, Unexplained, UnixMs,
 };
 use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{
-    ChangeRecord, Claim as Standing, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch,
-    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings, StoredTimer,
-    TimerBatch, TimerBatchKind, TimersWritten,
+    ChangeRecord, Claim as Standing, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage,
+    Pruned, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput,
+    StoredSettings, StoredTimer, TimerBatch, TimerBatchKind, TimersWritten, unindexed,
 };
 
 use crate::random::Random;
@@ -325,6 +326,24 @@ impl HistoryReader for Client {
         })
         .await
     }
+    async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
+        unindexed::runs_of_flow(self, flow, due, step).await
+    }
+    async fn runs_at(&self, times: &[(JobId, UnixMs)], _: &[RunId]) -> Result<Vec<Run>> {
+        unindexed::runs_at(self, times).await
+    }
+    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        unindexed::runs_with_key(self, key, filter, after, limit).await
+    }
+    async fn runs_of_timers(&self, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
+        unindexed::runs_of_timers(self, timers).await
+    }
+    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
+        unindexed::unsuccessful_timers(self, after, limit).await
+    }
+    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
+        unindexed::steps_of_flows(self, flows).await
+    }
     async fn has_keys(&self) -> Result<bool> {
         Ok(self.lock().kept.rows.values().any(|(_, run)| run.key.is_some()))
     }
@@ -333,6 +352,18 @@ impl HistoryReader for Client {
     }
     async fn last_runs_before(&self, _: &[JobId], _: UnixMs) -> Result<Vec<Run>> {
         not_here()
+    }
+    async fn dump(&self, _: Dump) -> Result<()> {
+        not_here()
+    }
+    async fn last_times(&self, _: &[JobId], _: UnixMs, _: u32) -> Result<Vec<(JobId, UnixMs)>> {
+        not_here()
+    }
+    async fn deleted_up_to(&self) -> Result<Option<UnixMs>> {
+        Ok(None)
+    }
+    async fn last_successes(&self, _: &[JobId]) -> Result<Vec<(JobId, UnixMs)>> {
+        Ok(Vec::new())
     }
     async fn output(&self, _: RunId, _: u64, _: u32) -> Result<StoredOutput> {
         not_here()
@@ -436,6 +467,28 @@ impl HistoryWriter for Client {
             Ok(0)
         })
         .await
+    }
+    async fn prune_sparing(&self, retention: Retention, _: Spared, _: Option<RunCursor>) -> Result<Pruned> {
+        let removed = self.prune_runs(retention).await?;
+        Ok(Pruned { removed, is_done: removed < u64::from(retention.batch_max), ..Pruned::default() })
+    }
+    async fn history_size(&self) -> Result<HistorySize> {
+        Ok(HistorySize::default())
+    }
+    async fn prune_output(&self, _: u64, _: &str) -> Result<u64> {
+        Ok(0)
+    }
+    async fn room_for_output(&self) -> Result<u64> {
+        Ok(u64::MAX)
+    }
+    async fn shrink(&self) -> Result<bool> {
+        Ok(false)
+    }
+    fn kind_and_place(&self) -> Option<(&'static str, String)> {
+        None
+    }
+    async fn version(&self) -> Result<Option<String>> {
+        Ok(None)
     }
     async fn settings(&self) -> Result<StoredSettings> {
         if self.lock().secret.is_none() {

@@ -14,6 +14,7 @@ use chrono_flow_model::{
 use super::error::EngineError;
 use super::requester::Requester;
 
+/// Releases have this trait with its defaults, so it never changes. Put a new method into another one.
 #[async_trait]
 pub trait CalendarsApi: Send + Sync + 'static {
     /// The current revisions, by name.

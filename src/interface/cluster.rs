@@ -28,17 +28,11 @@ pub trait ClusterApi: Send + Sync + 'static {
     async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError>;
 
     /// The time of the backup, while the cluster is on hold after a restore (PROTOCOL A6).
-    fn hold(&self) -> Option<UnixMs> {
-        None
-    }
+    fn hold(&self) -> Option<UnixMs>;
     /// Ends the hold. Returns the instant after which jobs fire.
-    async fn resume(&self, _: Requester) -> Result<UnixMs, EngineError> {
-        Err(EngineError::Conflict("the cluster is not on hold".into()))
-    }
+    async fn resume(&self, requester: Requester) -> Result<UnixMs, EngineError>;
     /// Notes a backup in the audit, and waits until the database has everything that the ledger has now.
-    async fn begin_backup(&self, _: Requester) -> Result<BackupStart, EngineError> {
-        Err(EngineError::Conflict("this server can't make backups".into()))
-    }
+    async fn begin_backup(&self, requester: Requester) -> Result<BackupStart, EngineError>;
 }
 
 /// The parts of a backup that are not in the database.

@@ -7,10 +7,7 @@ use chrono_flow_engine::query::plan::Plan;
 use chrono_flow_engine::query::search::{Coming, JobList};
 use chrono_flow_engine::query::sorted::{SortedJobs, Sorting};
 use chrono_flow_engine::query::spellings::Spellings;
-use chrono_flow_model::limits::PAGE_ROWS_MAX;
-use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Policy, Revision, Rule, UnixMs, Warning};
-use chrono_flow_store::JobFilter;
+use chrono_flow_model::{Folder, FolderInfo, Job, JobFilter, JobId, JobRecord, JobSpec, PausedBy, Policy, Revision, Rule, UnixMs, Warning};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -20,52 +17,27 @@ pub trait JobsApi: Send + Sync + 'static {
     /// Changes a job. Returns when the change is applied. After a pause or a deletion, also waits up to a second until no run is pending.
     async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError>;
     /// Creates jobs, with ids in this order. Returns one result for each.
-    async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
-        let mut results = Vec::new();
-        for (spec, requester) in jobs {
-            results.push(self.change(JobChange::Create(spec), requester).await);
-        }
-        results
-    }
+    async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>>;
     /// Whether the ledger remembers the result of this request. `change` then returns that result and ignores the content.
     fn is_repeated(&self, requester: &Requester) -> bool;
     fn job(&self, id: JobId) -> Option<Job>;
     fn job_named(&self, name: &str) -> Option<Job>;
     /// The names of jobs and folders that differ at most in their Unicode form from this name, or from one of its folders.
-    async fn spellings(&self, _typed: String) -> Spellings {
-        Spellings::default()
-    }
+    async fn spellings(&self, typed: String) -> Spellings;
     /// Whether a job with this id exists or has existed.
     fn job_existed(&self, id: JobId) -> bool;
     /// Matching jobs with ids greater than `after`.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError>;
-    /// A page of jobs in any order. The default has no index, so it reads all matching jobs.
-    async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
-        let mut all: Vec<Job> = Vec::new();
-        loop {
-            let page = self.jobs(&sorting.filter, all.last().map(|job| job.id), PAGE_ROWS_MAX).await?;
-            all.extend(page.jobs);
-            if !page.has_more {
-                let runs = |job: &Job| job.spec.is_enabled && self.paused_by(&job.spec.name).is_none();
-                return Ok(sorting.page_of(all, |job| JobFires::of(job).ok().filter(|_| runs(job))?.next_after(sorting.as_of)));
-            }
-        }
-    }
+    /// A page of jobs in any order.
+    async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError>;
     /// The names of those of these jobs that exist.
-    fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
-        ids.iter().filter_map(|id| Some(self.job(*id)?.spec.name)).collect()
-    }
-    /// The notifications of a job, with those that it inherits. None if nobody is told. The default knows only the job's own.
-    fn notification_rule(&self, id: JobId) -> Option<Rule> {
-        Rule::of(&[(None, self.job(id)?.spec.notify)])
-    }
+    fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>>;
+    /// The notifications of a job, with those that it inherits. None if nobody is told.
+    fn notification_rule(&self, id: JobId) -> Option<Rule>;
     /// See `Changed::pending`.
     fn pending(&self, job: JobId) -> u32;
     /// The other things that an edit breaks, or a deletion if there is no new job.
-    #[doc(hidden)]
-    fn edit_warnings(&self, _old: &Job, _new: Option<&JobSpec>) -> Vec<Warning> {
-        Vec::new()
-    }
+    fn edit_warnings(&self, old: &Job, new: Option<&JobSpec>) -> Vec<Warning>;
     /// Revisions of a job that are not in the database yet, newest first.
     fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord>;
 
@@ -79,13 +51,9 @@ pub trait JobsApi: Send + Sync + 'static {
     /// Replaces the settings of a folder.
     async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError>;
     /// The policies that cover a job with this name, or all, by path.
-    fn policies(&self, _job: Option<&str>) -> Vec<PolicyInfo> {
-        Vec::new()
-    }
+    fn policies(&self, job: Option<&str>) -> Vec<PolicyInfo>;
     /// Replaces the policy of a folder. One without limits removes it.
-    async fn set_policy(&self, _path: String, _: Policy, _: Requester) -> Result<(), EngineError> {
-        Err(EngineError::Conflict("this server has no policies".into()))
-    }
+    async fn set_policy(&self, path: String, policy: Policy, requester: Requester) -> Result<(), EngineError>;
     /// The pause that applies to a job with this name.
     fn paused_by(&self, name: &str) -> Option<PausedBy>;
 }

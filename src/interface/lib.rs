@@ -8,8 +8,10 @@
 //! - `slot` holds the engine, and answers for it while the controller starts.
 //! - `released` has all topics as the one trait `Engine`, for other programs.
 //!
-//! Give a new method a default that refuses or finds nothing, because the engines of other programs don't have it. Clippy checks
-//! that our own engine uses no default.
+//! Only the released `CalendarsApi` has default bodies. So an engine of ours does not compile if it lacks a method. For the engines of
+//! other programs, give a new method a fallback in `released`.
+//!
+//! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 mod calendars;
 mod clock;

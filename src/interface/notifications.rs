@@ -16,12 +16,8 @@ pub trait NotificationsApi: Send + Sync + 'static {
     /// Sends a test message to a target. The error says why the target did not accept it.
     async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError>;
     /// The deadlines of the jobs with `notify.finish_by`, overdue ones first. They need no database.
-    async fn deadlines(&self, _query: DeadlineQuery) -> Vec<Deadline> {
-        Vec::new()
-    }
-    fn deadline(&self, _job: JobId) -> Option<Deadline> {
-        None
-    }
+    async fn deadlines(&self, query: DeadlineQuery) -> Vec<Deadline>;
+    fn deadline(&self, job: JobId) -> Option<Deadline>;
 }
 
 /// All settings of notifications, including their secrets.

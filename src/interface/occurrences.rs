@@ -7,8 +7,7 @@ use async_trait::async_trait;
 use chrono_flow_engine::query::occurrences::repair::RepairPlan;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
-use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
-use chrono_flow_store::RunCursor;
+use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunCursor, RunId, UnixMs};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -16,48 +15,26 @@ use super::requester::Requester;
 #[async_trait]
 pub trait OccurrencesApi: Send + Sync + 'static {
     /// A page of the occurrences that are due by now, newest first.
-    async fn occurrences(&self, _query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
-        Ok(OccurrencePage::default())
-    }
+    async fn occurrences(&self, query: OccurrenceQuery) -> Result<OccurrencePage, EngineError>;
     /// The occurrences of a root and its steps that this run belongs to. That of the root comes first.
-    async fn occurrences_with(&self, _run: RunId) -> Result<Vec<Occurrence>, EngineError> {
-        Ok(Vec::new())
-    }
+    async fn occurrences_with(&self, run: RunId) -> Result<Vec<Occurrence>, EngineError>;
     /// The occurrence that stands for each job in a list: its newest that was not excused, or the one that keeps it in trouble.
-    async fn last_occurrences(&self, _jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
-        Ok(Vec::new())
-    }
+    async fn last_occurrences(&self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError>;
     /// The last `count` occurrences of each of these jobs, the oldest first, without those that a calendar has skipped.
-    async fn recent_occurrences(&self, _jobs: &[JobId], _count: usize) -> Result<Vec<Occurrence>, EngineError> {
-        Ok(Vec::new())
-    }
+    async fn recent_occurrences(&self, jobs: &[JobId], count: usize) -> Result<Vec<Occurrence>, EngineError>;
     /// The occurrences of these jobs for these due times, with those of their roots and steps, and with their runs.
-    async fn families_at(&self, _times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError> {
-        Ok(Vec::new())
-    }
+    async fn families_at(&self, times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError>;
     /// The root and the due time of each flow that the ledger remembers without success, newest first. A repair may have done its work.
-    async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
-        Vec::new()
-    }
+    async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)>;
     /// The health of this job, or of all, if they are in trouble. It needs no database.
-    fn jobs_in_trouble(&self, _job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
-        Vec::new()
-    }
+    fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)>;
     /// Checks a repair, and finds the steps that it affects. It changes nothing.
-    async fn plan_repair(&self, _run: RunId, _request: RepairRequest, _requester: &Requester) -> Result<RepairPlan, EngineError> {
-        unsupported()
-    }
-    async fn repair(&self, _plan: RepairPlan, _requester: Requester) -> Result<Repaired, EngineError> {
-        unsupported()
-    }
+    async fn plan_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Result<RepairPlan, EngineError>;
+    async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError>;
     /// Repeats the next timers and deliveries of a job that are not done, the oldest first.
-    async fn repeat_timers(&self, _job: JobId, _asked: RepeatTimers, _requester: Requester) -> Result<RepeatedTimers, EngineError> {
-        unsupported()
-    }
+    async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Result<RepeatedTimers, EngineError>;
     /// Gives them up, which ends their alarm.
-    async fn dismiss_timers(&self, _job: JobId, _requester: Requester) -> Result<(), EngineError> {
-        unsupported()
-    }
+    async fn dismiss_timers(&self, job: JobId, requester: Requester) -> Result<(), EngineError>;
 }
 
 /// Selects occurrences by the key of their timer or delivery.
@@ -119,8 +96,4 @@ pub struct OccurrencePage {
     pub next: Option<OccurrenceCursor>,
     /// The database was down, so older occurrences are missing.
     pub is_from_ledger: bool,
-}
-
-fn unsupported<T>() -> Result<T, EngineError> {
-    Err(EngineError::Conflict("this server can't repair occurrences".into()))
 }

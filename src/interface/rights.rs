@@ -13,7 +13,7 @@ pub trait RightsApi: Send + Sync + 'static {
     /// A token or session, even if it has expired. Fails without a leader, because the token may have been revoked.
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError>;
     /// Somebody has shown this token with its secret.
-    fn note_token_use(&self, _id: &str, _token: &Token) {}
+    fn note_token_use(&self, id: &str, token: &Token);
     /// All tokens and sessions, by id.
     fn tokens(&self) -> Vec<(String, Token)>;
     /// Stores a token. None revokes it.
@@ -25,25 +25,15 @@ pub trait RightsApi: Send + Sync + 'static {
     async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError>;
 
     /// All stored secrets, by path, each with all its jobs.
-    async fn secrets(&self) -> Vec<SecretInfo> {
-        Vec::new()
-    }
+    async fn secrets(&self) -> Vec<SecretInfo>;
     /// Seals and stores a value. None deletes the secret.
-    async fn set_secret(&self, _path: &str, _value: Option<&str>, _requester: Requester) -> Result<(), EngineError> {
-        Err(EngineError::Conflict("this server stores no secrets".into()))
-    }
+    async fn set_secret(&self, path: &str, value: Option<&str>, requester: Requester) -> Result<(), EngineError>;
     /// Some of the workers on which the commands of other teams could read this secret.
-    async fn workers_exposing(&self, _path: String) -> Vec<WorkerId> {
-        Vec::new()
-    }
+    async fn workers_exposing(&self, path: String) -> Vec<WorkerId>;
     /// Some of the workers that have a secret file with this path.
-    fn workers_with_file(&self, _path: &str) -> Vec<WorkerId> {
-        Vec::new()
-    }
+    fn workers_with_file(&self, path: &str) -> Vec<WorkerId>;
     /// If a job surely finds no secret with this name: the paths of the stored ones that it would find.
-    fn secrets_instead_of(&self, _job: &JobSpec, _name: &str) -> Option<Vec<String>> {
-        None
-    }
+    fn secrets_instead_of(&self, job: &JobSpec, name: &str) -> Option<Vec<String>>;
 
     /// The newest audit records, which may not be in the database yet.
     fn audit(&self) -> AuditEnd;

@@ -12,16 +12,11 @@ use super::requester::Requester;
 pub trait WorkersApi: Send + Sync + 'static {
     fn workers(&self) -> Vec<WorkerInfo>;
     /// The warning about a job that follows from the `--containers` of its workers, and from their rules.
-    #[doc(hidden)]
-    fn container_warning(&self, _job: &JobSpec) -> Option<Warning> {
-        None
-    }
+    fn container_warning(&self, job: &JobSpec) -> Option<Warning>;
     /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError>;
     /// Changes the labels of a worker. The change outlasts its restarts.
-    async fn label_worker(&self, _worker: WorkerId, _change: LabelChange, _requester: Requester) -> Result<(), EngineError> {
-        Err(EngineError::NoSuchWorker)
-    }
+    async fn label_worker(&self, worker: WorkerId, change: LabelChange, requester: Requester) -> Result<(), EngineError>;
     /// Declares a worker as lost for good. Its open runs end as `lost`. Refused while the worker may be alive.
     async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 
@@ -30,13 +25,9 @@ pub trait WorkersApi: Send + Sync + 'static {
     /// All invitations, with the workers that have joined by them. They don't contain the secrets.
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)>;
     /// The keys of the authorities whose invitations work, in hexadecimal. Empty: unknown.
-    fn authorities(&self) -> Vec<String> {
-        Vec::new()
-    }
+    fn authorities(&self) -> Vec<String>;
     /// Like `revoke_worker`, but other workers can still join by the invitation that they share with this one.
-    async fn revoke_only_worker(&self, _worker: WorkerId, _requester: Requester) -> Result<(), EngineError> {
-        Err(EngineError::NoSuchWorker)
-    }
+    async fn revoke_only_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
     /// Revokes an invited worker and its invitation. It can be invited again.
     async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 }

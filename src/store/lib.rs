@@ -5,9 +5,11 @@
 //!   `error` has their errors. `scan` finds runs by conditions that have no index.
 //! - `settings` has the rows of settings, and `seal` protects them. `credentials` finds those that let somebody in.
 //! - `transfer` reads and writes the whole database for backups.
-//! - `released` has the trait `Store`, for other programs.
+//! - `released` has the trait `Store`, for other programs. `unindexed` answers the other queries of runs for them, from plain lists.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
+//!
+//! No trait of the interface has a default body, so a database of ours does not compile if it lacks a method.
 //!
 //! Rules for every database (`tests/store` checks them):
 //! - Each row has the ledger number and the index that it comes from. Only a later write replaces it (PROTOCOL F1). If one entry changes a
@@ -37,11 +39,12 @@ pub mod seal;
 mod settings;
 pub mod sqlite;
 pub mod transfer;
+pub mod unindexed;
 mod writer;
 
 pub use chrono_flow_model::{JobFilter, RunCursor, RunFilter};
 pub use error::{Result, StoreError};
-pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput, is_unsuccessful};
+pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput, is_unsuccessful, last_whole_run};
 pub use settings::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
 pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, RecordBatch, Recorded, Retention, RunRecord, SetAside, Step};
 

@@ -10,6 +10,7 @@ use chrono_flow_model::{
 };
 
 use super::error::Result;
+use super::transfer::Dump;
 
 /// How many audit records are read for one run.
 pub const AUDIT_OF_RUN_MAX: u32 = 10;
@@ -23,9 +24,7 @@ const PASSED_AT_ONCE: u32 = 1_000;
 #[async_trait]
 pub trait HistoryReader: Send + Sync + 'static {
     /// Sends all rows of one snapshot, table by table. They are complete only if it returns `Ok`.
-    async fn dump(&self, _dump: super::transfer::Dump) -> Result<()> {
-        Err(super::error::StoreError::Refused("this database can't be backed up".into()))
-    }
+    async fn dump(&self, dump: Dump) -> Result<()>;
 
     /// Matching jobs with ids greater than `after`, in their current revision. Leaves out deleted jobs, and those that can't be read, which
     /// are logged.
@@ -37,94 +36,34 @@ pub trait HistoryReader: Send + Sync + 'static {
     /// Matching runs after the cursor `after`, newest first, at most `limit`.
     async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>>;
     /// The runs of a flow whose root was due at `due`, in any order. With `step`, only those of this job, and no parts.
-    async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
-        let filter = RunFilter { job: step, states: Vec::new(), since: Some(due), until: Some(due + 1) };
-        let mut runs = self.runs(&filter, None, FLOW_RUNS_MAX).await?;
-        runs.retain(|run| run.flow.as_ref().is_some_and(|own| own.id == flow) && !(step.is_some() && run.is_part()));
-        Ok(runs)
-    }
+    async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>>;
     /// The runs of these jobs for these due times, in any order, without the parts of flows. It may leave out those in `known`,
     /// and those of timers beyond `TIMERS_AT_TIME_MAX`.
-    async fn runs_at(&self, times: &[(JobId, UnixMs)], _known: &[RunId]) -> Result<Vec<Run>> {
-        let mut runs = Vec::new();
-        for &(job, due) in times {
-            let filter = RunFilter { job: Some(job), states: Vec::new(), since: Some(due), until: Some(due + 1) };
-            runs.extend(self.runs(&filter, None, FLOW_RUNS_MAX).await?.into_iter().filter(|run| !run.is_part() || run.is_stray_part()));
-        }
-        Ok(runs)
-    }
+    async fn runs_at(&self, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>>;
     /// Like `runs`, for the timers and deliveries with this key.
-    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-        let runs = self.runs(filter, after, FLOW_RUNS_MAX).await?.into_iter();
-        Ok(runs.filter(|run| run.key.as_deref() == Some(key)).take(limit as usize).collect())
-    }
+    async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>>;
     /// The runs with these jobs, due times and keys, in any order, without parts.
-    async fn runs_of_timers(&self, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
-        let times = BTreeSet::from_iter(timers.iter().map(|timer| (timer.job, timer.due)));
-        let runs = self.runs_at(&Vec::from_iter(times), &[]).await?.into_iter();
-        Ok(runs.filter(|run| TimerName::of(run).is_some_and(|name| timers.contains(&name))).collect())
-    }
+    async fn runs_of_timers(&self, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>>;
     /// The next timers and deliveries that have a run without success, in their order. A later try may have done their work.
-    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
-        let mut runs = self.runs(&RunFilter::default(), None, FLOW_RUNS_MAX).await?;
-        runs.retain(is_unsuccessful);
-        let names = BTreeSet::from_iter(runs.iter().filter_map(TimerName::of).filter(|name| name > after));
-        Ok(names.into_iter().take(limit as usize).collect())
-    }
+    async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>>;
     /// Whether any run may belong to a timer or a delivery.
-    async fn has_keys(&self) -> Result<bool> {
-        Ok(true)
-    }
+    async fn has_keys(&self) -> Result<bool>;
     /// The runs of these flows, in any order, without parts. The id of a flow has its due time.
-    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
-        let mut runs = Vec::new();
-        for flow in flows {
-            runs.extend(self.runs_of_flow(*flow, flow.instant(), None).await?.into_iter().filter(|run| !run.is_part()));
-        }
-        Ok(runs)
-    }
-    /// The latest run of a job in one of these states that is not a part or in a backfill. A part leads to its fan-out, so the others are
-    /// not read.
-    async fn last_whole_run(&self, job: JobId, states: Vec<RunState>, until: Option<UnixMs>) -> Result<Option<Run>> {
-        let mut filter = RunFilter { job: Some(job), states, since: None, until };
-        let mut passed = None;
-        loop {
-            let page = self.runs(&filter, passed, passed.map_or(1, |_| PASSED_AT_ONCE)).await?;
-            passed = page.last().map(RunCursor::of);
-            let part = match page.into_iter().find(|run| !run.is_backfill()) {
-                None if passed.is_some() => continue,
-                Some(run) if run.is_part() => run,
-                found => return Ok(found),
-            };
-            (filter.until, passed) = (Some(part.scheduled_at), None);
-            let Some(flow) = part.flow else { continue };
-            let attempts = self.runs_of_flow(flow.id, part.scheduled_at, Some(job)).await?.into_iter();
-            if let Some(run) = attempts.filter(|run| filter.states.contains(&run.state)).max_by_key(RunCursor::of) {
-                return Ok(Some(run));
-            }
-        }
-    }
+    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>>;
     /// The latest run of each job that was launched (not `skipped`), and is not a part or in a backfill.
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>>;
     /// Like `last_runs`, for runs that were due before `until`.
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>>;
-    /// The newest `count` due times of each job before `until`, in any order, without those that a calendar has skipped. The default
-    /// finds only the last one.
-    async fn last_times(&self, jobs: &[JobId], until: UnixMs, _count: u32) -> Result<Vec<(JobId, UnixMs)>> {
-        Ok(self.last_runs_before(jobs, until).await?.iter().map(|run| (run.job_id, run.scheduled_at)).collect())
-    }
+    /// The newest `count` due times of each job before `until`, in any order, without those that a calendar has skipped.
+    async fn last_times(&self, jobs: &[JobId], until: UnixMs, count: u32) -> Result<Vec<(JobId, UnixMs)>>;
     /// The output of a run from `offset` on, up to `bytes_max` bytes (at least 1). Cuts the parts accordingly.
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput>;
 
     /// The time of the newest run that was deleted as old history: when it was due, or for a run of a backfill, when it ended. If an older
     /// version may have deleted runs, the time of the oldest one that is left.
-    async fn deleted_up_to(&self) -> Result<Option<UnixMs>> {
-        Ok(None)
-    }
+    async fn deleted_up_to(&self) -> Result<Option<UnixMs>>;
     /// The values of `RecordBatch::last_successes` for these jobs. They outlive the history.
-    async fn last_successes(&self, _jobs: &[JobId]) -> Result<Vec<(JobId, UnixMs)>> {
-        Ok(Vec::new())
-    }
+    async fn last_successes(&self, jobs: &[JobId]) -> Result<Vec<(JobId, UnixMs)>>;
 
     /// The instant up to which due runs are counted. None if there is no count yet.
     async fn due_up_to(&self) -> Result<Option<UnixMs>>;
@@ -157,11 +96,40 @@ pub(super) fn final_states() -> Vec<&'static str> {
     RunState::ALL.into_iter().filter(|state| state.is_final()).map(RunState::name).collect()
 }
 
+/// The latest run of a job in one of these states that is not a part or in a backfill. A part leads to its fan-out, so the others are
+/// not read.
+pub async fn last_whole_run(
+    store: &(impl HistoryReader + ?Sized),
+    job: JobId,
+    states: Vec<RunState>,
+    until: Option<UnixMs>,
+) -> Result<Option<Run>> {
+    let mut filter = RunFilter { job: Some(job), states, since: None, until };
+    let mut passed = None;
+    loop {
+        let limit = if passed.is_some() { PASSED_AT_ONCE } else { 1 };
+        let page = store.runs(&filter, passed, limit).await?;
+        passed = page.last().map(RunCursor::of);
+        let part = match page.into_iter().find(|run| !run.is_backfill()) {
+            None if passed.is_some() => continue,
+            Some(run) if run.is_part() => run,
+            found => return Ok(found),
+        };
+        filter.until = Some(part.scheduled_at);
+        passed = None;
+        let Some(flow) = part.flow else { continue };
+        let attempts = store.runs_of_flow(flow.id, part.scheduled_at, Some(job)).await?.into_iter();
+        if let Some(run) = attempts.filter(|run| filter.states.contains(&run.state)).max_by_key(RunCursor::of) {
+            return Ok(Some(run));
+        }
+    }
+}
+
 /// Replaces each part among the last runs of jobs.
 pub(super) async fn without_parts(store: &impl HistoryReader, last: Vec<Run>) -> Result<Vec<Run>> {
     let (parts, mut whole): (Vec<Run>, Vec<Run>) = last.into_iter().partition(Run::is_part);
     for part in parts {
-        whole.extend(store.last_whole_run(part.job_id, RunState::launched(), Some(part.scheduled_at + 1)).await?);
+        whole.extend(last_whole_run(store, part.job_id, RunState::launched(), Some(part.scheduled_at + 1)).await?);
     }
     Ok(whole)
 }

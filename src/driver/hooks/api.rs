@@ -22,7 +22,6 @@ const HOOKS_MAX: usize = 500;
 const HOOK_JOB: &str = "hook_job";
 const UNHOOK_JOB: &str = "unhook_job";
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl HooksApi for EngineHandle {
     fn hook_names(&self, job: Option<JobId>) -> Vec<String> {

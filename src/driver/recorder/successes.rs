@@ -10,6 +10,7 @@ use chrono_flow_ledger::{Command, FlowCommand, Ledger};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::{JobId, Run, RunState, UnixMs, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_store::last_whole_run;
 
 /// The pause between checks for changed jobs, and the one after a failure.
 const POLL: Duration = Duration::from_millis(250);
@@ -68,7 +69,7 @@ fn is_success(run: &Run) -> bool {
 async fn recorded(inner: &EngineState, job: JobId) -> anyhow::Result<Option<UnixMs>> {
     let mut until = None;
     loop {
-        match inner.store.last_whole_run(job, vec![RunState::Succeeded], until).await? {
+        match last_whole_run(&*inner.store, job, vec![RunState::Succeeded], until).await? {
             Some(run) if !is_success(&run) => until = Some(run.scheduled_at),
             found => return Ok(found.and_then(|run| run.finished_at)),
         }

@@ -28,7 +28,6 @@ impl EngineState {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl ClockApi for EngineHandle {
     fn now(&self) -> Result<UnixMs, EngineError> {

@@ -33,7 +33,6 @@ const ROWS_FACTOR: usize = 8;
 /// How many jobs one query for usual durations returns.
 const USUAL_PAGE: u32 = 10_000;
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl JobsApi for EngineHandle {
     async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {

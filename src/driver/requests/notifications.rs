@@ -33,7 +33,6 @@ const LEVEL_LOOK: Duration = Duration::from_millis(20);
 /// The timeout of a test. A mail server may take longer than a client waits.
 const TEST_MAX: Duration = Duration::from_secs(35);
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl NotificationsApi for EngineHandle {
     fn notifications(&self) -> Notifications {

@@ -26,7 +26,6 @@ const SHOWN_MS: i64 = 7 * 86_400_000;
 /// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl RightsApi for EngineHandle {
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {

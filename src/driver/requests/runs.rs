@@ -25,7 +25,6 @@ const RULING_LOOK: Duration = Duration::from_millis(5);
 /// How often a wide manual run looks whether its turn has come.
 const TURN_LOOK: Duration = Duration::from_millis(100);
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl RunsApi for EngineHandle {
     async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {

@@ -28,7 +28,6 @@ const FORGOTTEN_MAX: usize = 50;
 /// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
 const KEPT_MS: i64 = 7 * 86_400_000;
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl WorkersApi for EngineHandle {
     fn workers(&self) -> Vec<WorkerInfo> {

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use chrono_flow_model::{JobId, OutputPart, Run, RunId};
-use chrono_flow_store::{RunCursor, RunFilter};
+use chrono_flow_model::{JobId, OutputPart, Run, RunCursor, RunFilter, RunId};
 
 use super::error::EngineError;
 use super::requester::Requester;

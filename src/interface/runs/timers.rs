@@ -23,43 +23,23 @@ pub trait TimersApi: Send + Sync + 'static {
     /// Checks the edits, and applies the good ones in their order, in one entry. Returns one result for each.
     async fn edit_timers(
         &self,
-        _: JobId,
-        _: Vec<TimerEdit>,
-        _owner: String,
-        _may_change_others: bool,
-    ) -> Result<Vec<Result<TimerEdited, EngineError>>, EngineError> {
-        Err(no_timers())
-    }
+        job: JobId,
+        edits: Vec<TimerEdit>,
+        owner: String,
+        may_change_others: bool,
+    ) -> Result<Vec<Result<TimerEdited, EngineError>>, EngineError>;
     /// Like `JobsApi::change`, even if the parameters of timers become invalid. Their runs then fail.
-    async fn change_by_force(&self, _: JobChange, _: Requester) -> Result<Changed, EngineError> {
-        Err(no_timers())
-    }
+    async fn change_by_force(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError>;
     /// Refuses an edit of a job that would need force. Changes nothing.
-    async fn check_timers(&self, _: JobId, _: &JobSpec) -> Result<(), EngineError> {
-        Ok(())
-    }
+    async fn check_timers(&self, job: JobId, spec: &JobSpec) -> Result<(), EngineError>;
     /// A timer that has not ended.
-    fn timer(&self, _: JobId, _key: &str) -> Option<TimerInfo> {
-        None
-    }
+    fn timer(&self, job: JobId, key: &str) -> Option<TimerInfo>;
     /// The timer or delivery whose first run has this id, or will get it.
-    fn timer_of_run(&self, _: JobId, _: RunId) -> Option<TimerInfo> {
-        None
-    }
+    fn timer_of_run(&self, job: JobId, run: RunId) -> Option<TimerInfo>;
     /// The timers and deliveries of a job, by time and number.
-    fn timers(&self, _: JobId, _after: Option<(UnixMs, u64)>, _limit: usize) -> Vec<TimerInfo> {
-        Vec::new()
-    }
+    fn timers(&self, job: JobId, after: Option<(UnixMs, u64)>, limit: usize) -> Vec<TimerInfo>;
     /// The queue of one job, or of all. Jobs without timers have none.
-    fn timer_queues(&self, _: Option<JobId>) -> Vec<TimerQueue> {
-        Vec::new()
-    }
+    fn timer_queues(&self, job: Option<JobId>) -> Vec<TimerQueue>;
     /// The number of ended timers, ids of deliveries and requests that the ledger remembers.
-    fn timer_memory(&self) -> usize {
-        0
-    }
-}
-
-fn no_timers() -> EngineError {
-    EngineError::Conflict("this server has no timers".into())
+    fn timer_memory(&self) -> usize;
 }

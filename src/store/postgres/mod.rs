@@ -437,6 +437,16 @@ impl HistoryWriter for PostgresStore {
         with_session!(self, BULK_MS_MAX, |session| retention::prune_output(&session, bytes, why))
     }
 
+    /// The disk belongs to the server, so its room is unknown.
+    async fn room_for_output(&self) -> Result<u64> {
+        Ok(u64::MAX)
+    }
+
+    /// The server reuses the space of deleted rows by itself.
+    async fn shrink(&self) -> Result<bool> {
+        Ok(false)
+    }
+
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
         with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
     }

@@ -5,6 +5,8 @@
 /// - Every `$new` is an `$old`, so other programs can call the library's types.
 /// - `$convert` turns an `$old` into a `$new`, so the library can call the types of other programs. The library's own types convert to
 ///   themselves, and so keep the methods that are not in the list.
+/// - `@fallbacks` gives these methods to the types of other programs. It names the same narrow traits, in the same order. In its bodies,
+///   `self.0` is the `$old`.
 ///
 /// A `macro_rules` group repeats only if it has a variable. So `async` has an optional lifetime, which is never given.
 #[macro_export]
@@ -18,6 +20,8 @@ macro_rules! released_trait {
                 $($body:tt)*
             })*
         })+
+        @fallbacks
+        $($same_topic:ident { $($fallback:tt)* })+
     ) => {
         $(#[$doc])*
         #[async_trait::async_trait]
@@ -54,13 +58,14 @@ macro_rules! released_trait {
 
         $(
             #[async_trait::async_trait]
-            impl<T: $old + ?Sized> $topic for Bridge<T> {
+            impl<T: $old + ?Sized> $same_topic for Bridge<T> {
                 $($(async $($a)?)? fn $name(&self $(, $arg: $type)*) -> $result {
                     T::$name(&self.0 $(, $arg)*) $(.await $($a)?)?
                 })*
                 $($(async $($d_a)?)? fn $d_name(&self $(, $d_arg: $d_type)*) -> $d_result {
                     T::$d_name(&self.0 $(, $d_arg)*) $(.await $($d_a)?)?
                 })*
+                $($fallback)*
             }
         )+
     };

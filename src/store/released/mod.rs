@@ -1,13 +1,21 @@
-//! The interface of the database as releases have it. This list never changes. `bridge` connects it with the traits of today.
+//! The databases of other programs. They implement `Store`, whose list of methods never changes.
+//!
+//! The fallbacks below that list answer all other calls for them. `bridge` has the macro that connects both with our own traits.
 
 #[macro_use]
 mod bridge;
 
+use std::collections::BTreeSet;
+
+use crate::transfer::Dump;
 use crate::{
-    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, SettingsChange, Step, StoredOutput, StoredSettings,
+    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, PastPage, Pruned, RecordBatch,
+    Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput, StoredSettings, StoredTimer,
+    TimerBatch, TimersWritten, unindexed,
 };
-use chrono_flow_model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, TimerName, Unexplained, UnixMs,
+};
 
 released_trait! {
     /// A database. Each method does the same as in the trait of its topic.
@@ -66,6 +74,80 @@ released_trait! {
         }
         default async fn count_anew(&self, _from: UnixMs, _ledger: u64, _index: u64) -> Result<()> {
             Ok(())
+        }
+    }
+
+    // The answers for a database of another program. A new method of a trait needs one here.
+    @fallbacks
+
+    ClusterBinding {}
+    HistoryReader {
+        async fn dump(&self, _: Dump) -> Result<()> {
+            Err(StoreError::Refused("this database can't be backed up".into()))
+        }
+        async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
+            unindexed::runs_of_flow(self, flow, due, step).await
+        }
+        async fn runs_at(&self, times: &[(JobId, UnixMs)], _: &[RunId]) -> Result<Vec<Run>> {
+            unindexed::runs_at(self, times).await
+        }
+        async fn runs_with_key(&self, key: &str, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+            unindexed::runs_with_key(self, key, filter, after, limit).await
+        }
+        async fn runs_of_timers(&self, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
+            unindexed::runs_of_timers(self, timers).await
+        }
+        async fn unsuccessful_timers(&self, after: &TimerName, limit: u32) -> Result<Vec<TimerName>> {
+            unindexed::unsuccessful_timers(self, after, limit).await
+        }
+        async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
+            unindexed::steps_of_flows(self, flows).await
+        }
+        async fn has_keys(&self) -> Result<bool> {
+            Ok(true)
+        }
+        async fn last_times(&self, jobs: &[JobId], until: UnixMs, _: u32) -> Result<Vec<(JobId, UnixMs)>> {
+            // This finds only the last time of each job.
+            Ok(self.0.last_runs_before(jobs, until).await?.iter().map(|run| (run.job_id, run.scheduled_at)).collect())
+        }
+        async fn deleted_up_to(&self) -> Result<Option<UnixMs>> {
+            Ok(None)
+        }
+        async fn last_successes(&self, _: &[JobId]) -> Result<Vec<(JobId, UnixMs)>> {
+            Ok(Vec::new())
+        }
+    }
+    HistoryWriter {
+        async fn reserve_jobs(&self, _: JobId) -> Result<()> {
+            Ok(())
+        }
+        fn kind_and_place(&self) -> Option<(&'static str, String)> {
+            None
+        }
+        async fn version(&self) -> Result<Option<String>> {
+            Ok(None)
+        }
+        async fn record_timers(&self, _: Step, _: TimerBatch) -> Result<TimersWritten> {
+            Ok(TimersWritten::Done)
+        }
+        async fn timers_to_import(&self, _: u64, _: u32) -> Result<Vec<StoredTimer>> {
+            Ok(Vec::new())
+        }
+        async fn prune_sparing(&self, retention: Retention, _: Spared, _: Option<RunCursor>) -> Result<Pruned> {
+            let removed = self.0.prune_runs(retention).await?;
+            Ok(Pruned { removed, is_done: removed < u64::from(retention.batch_max), ..Pruned::default() })
+        }
+        async fn history_size(&self) -> Result<HistorySize> {
+            Ok(HistorySize::default())
+        }
+        async fn prune_output(&self, _: u64, _: &str) -> Result<u64> {
+            Ok(0)
+        }
+        async fn room_for_output(&self) -> Result<u64> {
+            Ok(u64::MAX)
+        }
+        async fn shrink(&self) -> Result<bool> {
+            Ok(false)
         }
     }
 }

@@ -24,21 +24,15 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// first claim sets all lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
     async fn claim(&self, ledger: u64) -> Result<Claim>;
     /// Raises `Claim::newest_job` to this id, so that the ids of a later ledger begin after those of this one (PROTOCOL A5).
-    async fn reserve_jobs(&self, _up_to: JobId) -> Result<()> {
-        Ok(())
-    }
+    async fn reserve_jobs(&self, up_to: JobId) -> Result<()>;
     /// Jobs with ids greater than `after`, for a new ledger. For a row that can't be read, returns the reason.
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
     /// Checks that the database can write and sync. Changes nothing.
     async fn check(&self) -> Result<()>;
     /// The name of the database software, and the location without user and password.
-    fn kind_and_place(&self) -> Option<(&'static str, String)> {
-        None
-    }
+    fn kind_and_place(&self) -> Option<(&'static str, String)>;
     /// The version of the database software.
-    async fn version(&self) -> Result<Option<String>> {
-        Ok(None)
-    }
+    async fn version(&self) -> Result<Option<String>>;
 
     /// Writes revisions of jobs in order. The newest revision of a job also becomes its current one. Moves the lane of changes.
     async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded>;
@@ -49,40 +43,25 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Writes history, and moves the lane of runs. Sets aside rows that can't be written. Any other error affects the whole batch, which
     /// can then be written again.
     async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded>;
-    /// Writes timers, and moves their lane (PROTOCOL F9). By default, the database keeps none.
-    async fn record_timers(&self, _step: Step, _batch: TimerBatch) -> Result<TimersWritten> {
-        Ok(TimersWritten::Done)
-    }
+    /// Writes timers, and moves their lane (PROTOCOL F9).
+    async fn record_timers(&self, step: Step, batch: TimerBatch) -> Result<TimersWritten>;
     /// Timers with numbers greater than `after`, in that order, for a new ledger.
-    async fn timers_to_import(&self, _after: u64, _limit: u32) -> Result<Vec<StoredTimer>> {
-        Ok(Vec::new())
-    }
+    async fn timers_to_import(&self, after: u64, limit: u32) -> Result<Vec<StoredTimer>>;
     /// Writes audit records. Existing ones don't change.
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()>;
     /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL
     /// F5). Returns how many rows it removed. If these are fewer than `batch_max`, nothing is left to remove.
     async fn prune_runs(&self, retention: Retention) -> Result<u64>;
     /// Like `prune_runs`, but passes over the spared runs. It begins after `after`, which comes from an earlier call.
-    async fn prune_sparing(&self, retention: Retention, _spared: Spared, _after: Option<RunCursor>) -> Result<Pruned> {
-        let removed = self.prune_runs(retention).await?;
-        Ok(Pruned { removed, is_done: removed < u64::from(retention.batch_max), ..Pruned::default() })
-    }
+    async fn prune_sparing(&self, retention: Retention, spared: Spared, after: Option<RunCursor>) -> Result<Pruned>;
     /// The number of runs, and the size of their output.
-    async fn history_size(&self) -> Result<HistorySize> {
-        Ok(HistorySize::default())
-    }
+    async fn history_size(&self) -> Result<HistorySize>;
     /// Deletes the oldest output, up to about this size. Its runs stay, with `why` in `output_missing`. Returns the deleted size.
-    async fn prune_output(&self, _bytes: u64, _why: &str) -> Result<u64> {
-        Ok(0)
-    }
+    async fn prune_output(&self, bytes: u64, why: &str) -> Result<u64>;
     /// How much more output fits on the disk. Only an embedded database knows a limit.
-    async fn room_for_output(&self) -> Result<u64> {
-        Ok(u64::MAX)
-    }
+    async fn room_for_output(&self) -> Result<u64>;
     /// Returns the space of deleted rows to the file system, if that is worth it. Returns whether another call would return more.
-    async fn shrink(&self) -> Result<bool> {
-        Ok(false)
-    }
+    async fn shrink(&self) -> Result<bool>;
 
     /// All rows of settings as they were at one instant, and the mark of a restore.
     async fn settings(&self) -> Result<StoredSettings>;

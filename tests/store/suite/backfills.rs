@@ -2,6 +2,7 @@
 
 use chrono_flow::model::{JobId, Reason, Run, RunId, RunState, Stream, Trigger, UnixMs};
 use chrono_flow::store::{OutputRecord, RecordBatch, Retention, RunCursor, RunFilter, RunRecord, Step, Store};
+use chrono_flow_store::last_whole_run;
 
 use super::{Harness, LEDGER, NO_STEP, NOON, change, deletion, job, open_fresh, part, record, record_page, run, run_id, spec};
 
@@ -76,8 +77,8 @@ pub async fn a_backfill_says_nothing_about_its_job<H: Harness>() {
     assert_eq!(store.failing_jobs(&[RunState::Failed], JobId(0), 9).await.unwrap(), [JOB]);
     assert_eq!(store.last_runs(&[JOB, JobId(2)]).await.unwrap(), [bad]);
     let store = store.into_writer();
-    assert_eq!(store.last_whole_run(JOB, vec![RunState::Succeeded], None).await, Ok(Some(good)));
-    assert_eq!(store.last_whole_run(JobId(2), vec![RunState::Failed], None).await, Ok(None));
+    assert_eq!(last_whole_run(&*store, JOB, vec![RunState::Succeeded], None).await, Ok(Some(good)));
+    assert_eq!(last_whole_run(&*store, JobId(2), vec![RunState::Failed], None).await, Ok(None));
 }
 
 pub async fn the_history_knows_up_to_when_it_is_deleted<H: Harness>() {

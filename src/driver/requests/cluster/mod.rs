@@ -19,7 +19,6 @@ fn with_way_out(error: EngineError) -> EngineError {
     if let EngineError::NoLeader(why) = error { EngineError::NoLeader(format!("{why}. {MAJORITY_LOST}")) } else { error }
 }
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl ClusterApi for EngineHandle {
     async fn catch_up(&self) -> bool {

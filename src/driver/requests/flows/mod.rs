@@ -29,7 +29,6 @@ const ROWS_WAIT: Duration = Duration::from_secs(2);
 const FEW_FLOWS: usize = 100;
 const LOCKS_MAX: usize = 10_000;
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl FlowsApi for EngineHandle {
     async fn flow(&self, run: RunId) -> Result<Option<Flow>, EngineError> {

@@ -32,7 +32,6 @@ use objections::in_words;
 /// A failed repair of a further step opens an alarm, even if a later time of that step is done.
 const ASKED_STEPS_MAX: usize = 100;
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl OccurrencesApi for EngineHandle {
     async fn occurrences(&self, query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {

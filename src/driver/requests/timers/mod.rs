@@ -26,7 +26,6 @@ pub struct Delivered {
     pub is_new: bool,
 }
 
-#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl TimersApi for EngineHandle {
     async fn edit_timers(&self, job: JobId, edits: Vec<TimerEdit>, owner: String, may_change_others: bool) -> Result<Results, EngineError> {
