@@ -9,6 +9,9 @@
 //! - `node` starts a role from its parts. `restore` fills an empty place from a backup. `upgrade` opens the data of release 1.
 //! - `released`: the public names. `build` is the build script.
 //!
+//! **The library is frozen.** The names that releases have stay, and it gets no new ones. Our own tests and benches use the inner crates.
+//! A method of a public type with `#[doc(hidden)]` is no part of the library.
+//!
 //! On other systems than Linux, it is only the client.
 
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports, reason = "the help still has the flags of the server"))]

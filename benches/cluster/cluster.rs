@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use crate::api::Api;
 use crate::database::{self, Database};

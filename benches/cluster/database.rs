@@ -1,7 +1,7 @@
 //! PostgreSQL: a server for one section, and the bench's own queries.
 
 use anyhow::Result;
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 use tokio::runtime::Runtime;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, NoTls, Statement};

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use chrono_flow::consensus::{self, Handle, NodeConfig, PeerQueues};
-use chrono_flow::engine::core::{Core, FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow::engine::driver::{Machine, SharedLedger};
-use chrono_flow::engine::placement::{Fleet, Health};
-use chrono_flow::ledger::{
-    Begin, CalendarCommand, Closing, Command, Definition, Import, Imported, Lane, Ledger, Reply, Request, encode_entry,
+use chrono_flow_consensus as consensus;
+use chrono_flow_consensus::{Handle, NodeConfig, PeerQueues};
+use chrono_flow_driver::{Machine, SharedLedger};
+use chrono_flow_engine::core::{Core, FATES_PER_ENTRY_MAX, Settings};
+use chrono_flow_engine::placement::{Fleet, Health};
+use chrono_flow_ledger::{
+    Begin, CalendarCommand, Closing, Command, Definition, Import, Imported, Lane, Ledger, OccurrenceCommand, Reply, Request, encode_entry,
 };
-use chrono_flow::model::{ClusterId, JobId, JobSpec, NodeId, Outcome, RunState, SessionId, UnixMs, WorkerId};
-use chrono_flow::rpc::peer::FRAMES_BYTES_MAX;
-use chrono_flow_ledger::OccurrenceCommand;
+use chrono_flow_model::{ClusterId, JobId, JobSpec, NodeId, Outcome, RunState, SessionId, UnixMs, WorkerId};
+use chrono_flow_rpc::services::peer::FRAMES_BYTES_MAX;
 use uuid::Uuid;
 
 use crate::support::figures::{Cpu, median};
@@ -213,7 +213,7 @@ impl Leader {
             CalendarCommand::Write { request, beyond: BEGIN, author: "".into(), name: calendars::NAME.into(), expected: None, calendar };
         // A leader reads earlier troubles from the history, which is empty here. Until then, the ledger keeps the success of each job.
         let recalled = Command::Occurrence(OccurrenceCommand::Recall { jobs: Vec::new(), is_last: true });
-        self.propose(&[Command::Raise { level: chrono_flow::level::level_max() }, recalled, Command::Calendar(write)]).await?;
+        self.propose(&[Command::Raise { level: chrono_flow_model::level::level_max() }, recalled, Command::Calendar(write)]).await?;
         session.context("a session")
     }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::Effort;

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::starts::{Fifo, Lateness, Start, jobs};

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 use serde_json::json;
 
 use crate::api::Api;

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use crate::api::Api;
 use crate::cluster::Cluster;

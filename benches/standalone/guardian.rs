@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use chrono_flow::agent::guardian::{End, Guardian, Notice, Spawn};
-use chrono_flow::model::JobSpec;
+use chrono_flow_agent::guardian::{End, Guardian, Notice, Spawn};
+use chrono_flow_model::JobSpec;
 use futures::StreamExt;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use crate::server;
 use crate::support::figures::{median, resident_bytes};

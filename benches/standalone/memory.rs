@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use crate::server::{self, Server};
 use crate::support::figures::{guardian_of, resident_bytes};

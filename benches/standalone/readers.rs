@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use chrono_flow::model::{JobSpec, UnixMs};
+use chrono_flow_model::{JobSpec, UnixMs};
 use serde_json::{Value, json};
 
 use crate::server::Server;
@@ -42,7 +42,7 @@ pub fn run(effort: Effort) -> Result<()> {
     call("PUT", "/calendars/week", json!({}))?;
     let later = began + 30 * 86_400_000;
     let dense = |n| JobSpec { starts_at: Some(later), ..JobSpec::new(&format!("dense/{n}"), DENSE, ":") };
-    let with_calendar = |job| JobSpec { calendar: Some("week".into()), when_closed: chrono_flow::model::WhenClosed::Next, ..job };
+    let with_calendar = |job| JobSpec { calendar: Some("week".into()), when_closed: chrono_flow_model::WhenClosed::Next, ..job };
     create(&server, (0..DENSE_JOBS).map(dense).map(with_calendar))?;
     create(&server, jobs(FIRES_PER_S, 86_400, now(), "probe", &fifo))?;
     let objects = objects(&server)?;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use chrono_flow::model::{JobSpec, UnixMs};
+use chrono_flow_model::{JobSpec, UnixMs};
 use chrono_flow_test_support::nginx::Nginx;
 use chrono_flow_test_support::wait::eventually;
 use serde_json::json;

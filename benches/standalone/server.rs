@@ -7,9 +7,9 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use chrono_flow::model::{JobId, JobRecord, JobSpec, SpecText};
-use chrono_flow::store::sqlite::SqliteStore;
-use chrono_flow::store::{ChangeRecord, Step, Store};
+use chrono_flow_model::{JobId, JobRecord, JobSpec, SpecText};
+use chrono_flow_store::sqlite::SqliteStore;
+use chrono_flow_store::{ChangeRecord, HistoryWriter, Step};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::burst::SLOTS;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{Event, Notify, UnixMs};
+use chrono_flow_model::{Event, Notify, UnixMs};
 use rusqlite::{Connection, OpenFlags};
 
 use crate::server;

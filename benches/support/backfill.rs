@@ -1,7 +1,7 @@
 //! The lateness of live runs beside a backfill that goes as fast as it can.
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{JobSpec, Overlap};
+use chrono_flow_model::{JobSpec, Overlap};
 use serde_json::json;
 
 use super::figures::median;

@@ -1,7 +1,7 @@
 //! Runs the cheapest command at one instant, more often than the machine can start it. And the same with a simple loop.
 
 use anyhow::Result;
-use chrono_flow::model::{JobSpec, UnixMs};
+use chrono_flow_model::{JobSpec, UnixMs};
 
 use super::bare;
 use super::figures::Cpu;

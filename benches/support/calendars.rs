@@ -1,7 +1,7 @@
 //! Compares jobs that name a calendar with jobs that don't.
 
 use anyhow::Result;
-use chrono_flow::model::{Calendar, Date, JobSpec, WhenClosed};
+use chrono_flow_model::{Calendar, Date, JobSpec, WhenClosed};
 
 use super::figures::{median, median_range};
 

@@ -6,7 +6,7 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{Edge, FanOut, JobSpec, On, UnixMs};
+use chrono_flow_model::{Edge, FanOut, JobSpec, On, UnixMs};
 
 use super::figures::{percentile, print_ratio, print_ratio_head};
 use super::starts::{Fifo, Lateness, Start, VARIABLE, command};

@@ -15,7 +15,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 /// The program that is measured.
 pub fn exe() -> &'static str {

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use super::figures::{print_ratio, print_ratio_head};
 use super::{Effort, now};

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
-use chrono_flow::model::{JobSpec, UnixMs};
+use chrono_flow_model::{JobSpec, UnixMs};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use super::figures::{percentile, print_ratio, print_ratio_head};

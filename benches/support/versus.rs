@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{JobSpec, Overlap, UnixMs};
+use chrono_flow_model::{JobSpec, Overlap, UnixMs};
 use serde_json::{Value, json};
 
 use super::figures::{median, print_ratio, print_ratio_head};

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow_interface::Requester as Asker;
-use chrono_flow_interface::released::Engine;
+use chrono_flow_interface::Requester;
+use chrono_flow_interface::{ClusterApi, RightsApi};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::{Reason, Token, Trigger, UnixMs};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
@@ -48,7 +48,7 @@ impl Sim {
             self.run_until(self.now_ms + 500).await;
             let (id, token) = if number % 3 == 2 { (number - 2, None) } else { (number, Some(token())) };
             let node = self.some_node();
-            self.ask(node, async move |engine, _| drop(engine.put_token(&id.to_string(), token, Asker::default()).await));
+            self.ask(node, async move |engine, _| drop(engine.put_token(&id.to_string(), token, Requester::default()).await));
             let store = self.store.lock().unwrap();
             rows.extend(store.kept.settings.rows.iter().filter(|row| row.kind != "seal").map(|row| (row.id.clone(), row.clone())));
         }
@@ -80,7 +80,7 @@ impl Sim {
 
     async fn resume(&mut self) -> Outcome {
         let (node, resumed_at) = (self.random.pick(&self.members()), DAY + self.now_ms as i64);
-        self.ask(node, async |engine, _| assert!(engine.end_hold(Asker::default()).await.is_ok()));
+        self.ask(node, async |engine, _| assert!(engine.end_hold(Requester::default()).await.is_ok()));
         self.run_until(self.now_ms + 10_000).await;
         let outcome = self.come_to_rest().await;
         let own = self.witness.history.rows.values().map(|(_, run)| run).filter(|run| !self.witness.earlier.contains(&run.id));

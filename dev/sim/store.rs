@@ -13,9 +13,9 @@ use chrono_flow_model::{
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{
-    ChangeRecord, Claim as Standing, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage,
-    Pruned, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput,
-    StoredSettings, StoredTimer, TimerBatch, TimerBatchKind, TimersWritten, unindexed,
+    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistorySize, HistoryWriter, JobFilter, JobPage, OutputRecord, PastPage, Pruned,
+    RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, SettingsChange, Spared, Step, StoreError, StoredOutput, StoredSettings,
+    StoredTimer, TimerBatch, TimerBatchKind, TimersWritten, unindexed,
 };
 
 use crate::random::Random;
@@ -128,7 +128,7 @@ impl Kept {
         self.jobs.values().map(|(_, job)| job).filter(|job| job.spec.is_some())
     }
 
-    fn claim(&mut self, ledger: u64) -> Result<Standing> {
+    fn claim(&mut self, ledger: u64) -> Result<Claim> {
         if ledger < self.claimed_by {
             return Err(StoreError::ClaimedBy(self.claimed_by));
         }
@@ -136,7 +136,7 @@ impl Kept {
             (self.claimed_by, self.changes_at, self.runs_at, self.timers_at) = (ledger, 0, 0, 0);
             self.inherited.extend(self.timers.values().map(|(_, timer)| timer.clone()));
         }
-        Ok(Standing { newest_job: self.jobs.keys().last().map_or(0, |id| id.0).max(self.reserved.0) })
+        Ok(Claim { newest_job: self.jobs.keys().last().map_or(0, |id| id.0).max(self.reserved.0) })
     }
 
     fn check(&self, ledger: u64) -> Result<()> {
@@ -400,7 +400,7 @@ impl HistoryReader for Client {
 
 #[async_trait]
 impl HistoryWriter for Client {
-    async fn claim(&self, ledger: u64) -> Result<Standing> {
+    async fn claim(&self, ledger: u64) -> Result<Claim> {
         self.call(|kept| kept.claim(ledger)).await
     }
     async fn reserve_jobs(&self, up_to: JobId) -> Result<()> {

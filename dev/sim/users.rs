@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use chrono_flow_driver::EngineHandle;
-use chrono_flow_interface::released::Engine;
-use chrono_flow_interface::{JobChange, NotificationsChange, Requester as Asker};
+use chrono_flow_interface::{ClockApi, ClusterApi, JobChange, JobsApi, NotificationsApi, NotificationsChange, Requester, RunsApi};
 use chrono_flow_model::{
     CatchUp, Folder, Job, JobId, JobSpec, NodeId, Notify, OnWorkerLost, Overlap, Pause, Retry, Revision, RunId, RunState, Target,
 };
@@ -157,7 +156,7 @@ impl Sim {
     pub fn change(&mut self, id: NodeId, change: JobChange) {
         let deleted = if let JobChange::Delete { id, .. } | JobChange::ForceDelete { id, .. } = &change { Some(*id) } else { None };
         self.ask(id, async move |engine, answers| {
-            let Ok(changed) = engine.change(change, Asker { author: "somebody".into(), ..Asker::default() }).await else { return };
+            let Ok(changed) = engine.change(change, Requester { author: "somebody".into(), ..Requester::default() }).await else { return };
             answers.lock().unwrap().written.extend(changed.job.iter().map(|job| (job.id, job.revision)));
             if changed.pending > 0 {
                 return;
@@ -228,7 +227,7 @@ impl Sim {
         let Some(id) = self.some_controller() else { return };
         self.ask(id, async move |engine, _| {
             if let Some(wait) = engine.clock_wait() {
-                let _ = engine.forgive_clock(wait.until, Asker::default()).await;
+                let _ = engine.forgive_clock(wait.until, Requester::default()).await;
             }
         });
     }
@@ -248,7 +247,7 @@ impl Sim {
         let key = format!("key {}", self.users.keys);
         self.trace("trigger", job.0 as u64, self.users.keys);
         self.ask(id, async move |engine, answers| {
-            let asker = Asker { author: "somebody".into(), key: Some(key.clone()), ..Asker::default() };
+            let asker = Requester { author: "somebody".into(), key: Some(key.clone()), ..Requester::default() };
             let Ok(triggered) = engine.trigger(job, BTreeMap::new(), asker).await else { return };
             let (run, mut answers) = (triggered.run.id, answers.lock().unwrap());
             answers.asked_for.insert(run, job);
@@ -271,7 +270,8 @@ impl Sim {
         let run = self.users.random.pick(&runs);
         self.trace("cancel", run.0.as_u64_pair().1, id);
         self.ask(id, async move |engine, answers| {
-            if engine.cancel(run, Asker::default()).await.is_ok_and(|run| run.state == RunState::Cancelled && run.started_at.is_none()) {
+            if engine.cancel(run, Requester::default()).await.is_ok_and(|run| run.state == RunState::Cancelled && run.started_at.is_none())
+            {
                 answers.lock().unwrap().cancelled.insert(run);
             }
         });
@@ -285,9 +285,9 @@ impl Sim {
         self.ask(id, async move |engine, _| {
             let target = Target { url: Some("https://example.com".into()), ..Target::default() };
             let change = NotificationsChange::Target { name: "ops".into(), target: Some(target) };
-            let to = engine.change_notifications(change, Asker::default()).await.is_ok().then(|| vec!["ops".into()]);
+            let to = engine.change_notifications(change, Requester::default()).await.is_ok().then(|| vec!["ops".into()]);
             let folder = Folder { pause, notify: Notify { to, ..Notify::default() }, ..Folder::default() };
-            let _ = engine.set_folder(FOLDER.trim_end_matches('/').into(), folder, Asker::default()).await;
+            let _ = engine.set_folder(FOLDER.trim_end_matches('/').into(), folder, Requester::default()).await;
         });
     }
 
@@ -311,9 +311,9 @@ impl Sim {
         self.trace("wish", id, 0);
         self.ask(id, async move |engine, _| {
             let _ = match wish {
-                MembersWish::Add { id, address } => engine.add_member(id, address, Asker::default()).await,
-                MembersWish::Remove { id } => engine.remove_member(id, Asker::default()).await,
-                MembersWish::Transfer { to } => engine.transfer_leadership(to, Asker::default()).await,
+                MembersWish::Add { id, address } => engine.add_member(id, address, Requester::default()).await,
+                MembersWish::Remove { id } => engine.remove_member(id, Requester::default()).await,
+                MembersWish::Transfer { to } => engine.transfer_leadership(to, Requester::default()).await,
             };
         });
     }

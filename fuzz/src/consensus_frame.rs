@@ -1,8 +1,8 @@
 //! Frames between controllers: raft messages and snapshots.
 
 use bytes::Bytes;
-use chrono_flow::consensus::fuzz::{read_frame, read_snapshot};
-use chrono_flow::model::ClusterId;
+use chrono_flow_consensus::fuzz::{read_frame, read_snapshot};
+use chrono_flow_model::ClusterId;
 use uuid::Uuid;
 
 use super::split;

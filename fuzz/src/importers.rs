@@ -1,7 +1,7 @@
 //! The files of other schedulers, as `import` reads them.
 
-use chrono_flow::client::fuzz::import;
-use chrono_flow::model::UnixMs;
+use chrono_flow_documents::fuzz::import;
+use chrono_flow_model::UnixMs;
 
 use super::split;
 

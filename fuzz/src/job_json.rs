@@ -1,7 +1,7 @@
 //! Bodies and queries of the API.
 
-use chrono_flow::http::fuzz::{read_job, read_patch, read_preview, read_query, show_job};
-use chrono_flow::model::{Job, JobId, JobSpec, UnixMs};
+use chrono_flow_http::fuzz::{read_job, read_patch, read_preview, read_query, show_job};
+use chrono_flow_model::{Job, JobId, JobSpec, UnixMs};
 
 use super::split;
 

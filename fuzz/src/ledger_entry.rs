@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use chrono_flow::ledger::{Ledger, decode_entry, encode_entry};
-use chrono_flow::model::JobId;
+use chrono_flow_ledger::{Ledger, decode_entry, encode_entry};
+use chrono_flow_model::JobId;
 
 use super::split;
 

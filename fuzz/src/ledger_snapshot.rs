@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chrono_flow::ledger::{Assign, Change, Closing, Command, Decide, Lane, Ledger, OpenRun, Request, WaitingFate, Write};
-use chrono_flow::model::{JobId, Outcome, Reason, RunState, UnixMs};
+use chrono_flow_ledger::{Assign, Change, Closing, Command, Decide, Lane, Ledger, OpenRun, Request, WaitingFate, Write};
+use chrono_flow_model::{JobId, Outcome, Reason, RunState, UnixMs};
 use uuid::Uuid;
 
 use super::ledger_entry::{read_all, survives_a_snapshot};

@@ -4,12 +4,12 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use chrono_flow::consensus::{Member, MemberRole, Status};
-use chrono_flow::model::{ClusterId, NodeId, UnixMs};
-use chrono_flow::peers::{Node, PeerRequests, PeerServer};
-use chrono_flow::rpc::codec::{serving, transport};
-use chrono_flow::rpc::peer::{MembersWish, PeerResponse, Proposed, Pulse};
-use chrono_flow::rpc::wire::{ControllerRequest, ControllerResponse, FRAME_BYTES_MAX, Refusal, WorkerRequest, WorkerResponse};
+use chrono_flow_consensus::peers::{Node, PeerRequests, PeerServer};
+use chrono_flow_consensus::{Member, MemberRole, Status};
+use chrono_flow_model::{ClusterId, NodeId, UnixMs};
+use chrono_flow_rpc::codec::{serving, transport};
+use chrono_flow_rpc::services::peer::{MembersWish, PeerResponse, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::{ControllerRequest, ControllerResponse, FRAME_BYTES_MAX, Refusal, WorkerRequest, WorkerResponse};
 use futures::StreamExt;
 use serde_bytes::ByteBuf;
 use tarpc::server::{BaseChannel, Channel};
@@ -98,7 +98,7 @@ impl Node for Notes {
 #[async_trait]
 impl PeerRequests for Notes {
     async fn propose(&self, commands: Vec<u8>) -> Result<Proposed, Refusal> {
-        match chrono_flow::ledger::decode_entry(&commands) {
+        match chrono_flow_ledger::decode_entry(&commands) {
             Ok(_) => Ok(Proposed { index: 1, term: 1, replies: ByteBuf::new() }),
             Err(error) => Err(Refusal::Failed(error.to_string())),
         }

@@ -1,8 +1,9 @@
 //! Data from unknown peers, on both sides. With a valid proof, also tests the hello and its answer.
 
-use chrono_flow::model::ClusterId;
-use chrono_flow::rpc::handshake::{Hello, Name, Service, accept, dial};
-use chrono_flow::rpc::wire::PROTOCOL_VERSION;
+use chrono_flow_model::ClusterId;
+use chrono_flow_rpc::auth::handshake::{Hello, Name, Service};
+use chrono_flow_rpc::released::handshake::{accept, dial};
+use chrono_flow_rpc::services::wire::PROTOCOL_VERSION;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use uuid::Uuid;

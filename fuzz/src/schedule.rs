@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 
 /// None means the time zone in the text. The list has zones with unusual offsets, large jumps, and endless rules.
 const ZONES: [Option<&str>; 12] = [

@@ -1,6 +1,6 @@
 //! The file in which a command leaves its values.
 
-use chrono_flow::agent::fuzz::{are_valid_values, read_values};
+use chrono_flow_agent::fuzz::{are_valid_values, read_values};
 
 const SECRET: &str = "hunter2";
 

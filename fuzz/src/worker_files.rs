@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::io::{Seek, Write};
 
-use chrono_flow::agent::fuzz::{read_journal, read_spool, recover_spool};
-use chrono_flow::model::RunId;
+use chrono_flow_agent::fuzz::{read_journal, read_spool, recover_spool};
+use chrono_flow_model::RunId;
 use tempfile::NamedTempFile;
 use uuid::Uuid;
 

@@ -1,8 +1,8 @@
 //! Orders from a leader with a bug: calls everything that can be read on the run table of a worker, and lets time pass.
 
-use chrono_flow::agent::runs::{Action, Captured, Exit, Granted, Limits, Now, Runs, SpawnFailure};
-use chrono_flow::model::{SessionId, UnixMs};
-use chrono_flow::rpc::wire::{Order, WorkerRequest};
+use chrono_flow_agent::runs::{Action, Captured, Exit, Granted, Limits, Now, Runs, SpawnFailure};
+use chrono_flow_model::{SessionId, UnixMs};
+use chrono_flow_rpc::services::wire::{Order, WorkerRequest};
 
 use super::rpc_frames::CLUSTER;
 

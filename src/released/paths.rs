@@ -1,6 +1,7 @@
 //! The public paths of the library, besides `cli` and `config`. A program that was written against a release still compiles.
 //!
-//! Each name is listed, so that an item does not become a promise only because another crate of ours needs it.
+//! The list is frozen, and `dev/tidy` checks that. Each name is listed, so that an item does not become a promise only because
+//! another crate of ours needs it.
 
 /// A module whose names all come from one place.
 macro_rules! module {

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use chrono_flow::agent::fuzz::read_values;
-use chrono_flow::agent::runs::{Action, Captured, Exit, Granted, Limits, Now, Runs};
-use chrono_flow::model::{ClusterId, EnvValue, FanOut, JobId, JobSpec, RunState, SessionId, Trigger, UnixMs, Values};
-use chrono_flow::rpc::wire::Stage;
+use chrono_flow_agent::fuzz::read_values;
+use chrono_flow_agent::runs::{Action, Captured, Exit, Granted, Limits, Now, Runs};
+use chrono_flow_model::{ClusterId, EnvValue, FanOut, JobId, JobSpec, RunState, SessionId, Trigger, UnixMs, Values};
+use chrono_flow_rpc::services::wire::Stage;
 use proptest::prelude::*;
 
 use crate::leader::Ended;

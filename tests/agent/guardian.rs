@@ -1,7 +1,7 @@
 //! Tests with a guardian or a start that does not respond.
 
-use chrono_flow::model::{Reason, RunState};
-use chrono_flow::rpc::wire::{Stage, StageResult};
+use chrono_flow_model::{Reason, RunState};
+use chrono_flow_rpc::services::wire::{Stage, StageResult};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::dead_disk::DeadDisk;

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::model::{ClusterId, Outcome, OutputPart, RunId, SessionId, UnixMs, Values};
-use chrono_flow::rpc::codec;
-use chrono_flow::rpc::link::{Connection, Dial, Io};
-use chrono_flow::rpc::wire::{
+use chrono_flow_model::{ClusterId, Outcome, OutputPart, RunId, SessionId, UnixMs, Values};
+use chrono_flow_rpc::codec;
+use chrono_flow_rpc::link::{Connection, Dial, Io};
+use chrono_flow_rpc::services::wire::{
     CloseSession, Controller, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, RunEvent, SessionOpened,
 };
 use futures::StreamExt;

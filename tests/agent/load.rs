@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Instant;
 
-use chrono_flow::model::RunState;
+use chrono_flow_model::RunState;
 
 use crate::support::{World, lines, stage_in, with_spec};
 

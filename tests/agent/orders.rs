@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use chrono_flow::model::{Reason, RunState};
-use chrono_flow::rpc::wire::{HeldPhase, Order, Refusal, RunRef, StageResult};
+use chrono_flow_model::{Reason, RunState};
+use chrono_flow_rpc::services::wire::{HeldPhase, Order, Refusal, RunRef, StageResult};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 

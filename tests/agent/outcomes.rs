@@ -1,6 +1,6 @@
 //! Tests of how commands end, and of the reported results.
 
-use chrono_flow::model::{Reason, RunState, Stream};
+use chrono_flow_model::{Reason, RunState, Stream};
 
 use crate::leader::Ended;
 use crate::support::{SmallDisk, World, inline_text, is_alive, lines, now, stage, text, with_spec};

@@ -1,7 +1,7 @@
 //! Tests of output while a run continues, and until it is recorded.
 
-use chrono_flow::model::Stream;
-use chrono_flow::rpc::wire::{ReadOutput, Refusal};
+use chrono_flow_model::Stream;
+use chrono_flow_rpc::services::wire::{ReadOutput, Refusal};
 
 use crate::support::{World, context, stage, stage_in, text, until};
 
@@ -33,7 +33,7 @@ async fn a_run_that_waits_has_no_output_yet_and_an_unknown_one_is_refused() {
     let run = stage("").run;
     let request = ReadOutput { cluster: world.leader.with(|state| state.cluster), run, from: 0, bytes_max: 10, wait_ms: 0 };
     assert_eq!(world.worker.read_output(context(), request.clone()).await.unwrap(), Err(Refusal::UnknownRun(run)));
-    let cluster = chrono_flow::model::ClusterId(uuid::Uuid::nil());
+    let cluster = chrono_flow_model::ClusterId(uuid::Uuid::nil());
     let refused = world.worker.read_output(context(), ReadOutput { cluster, ..request }).await.unwrap();
     assert!(matches!(refused, Err(Refusal::OtherCluster { .. })));
 }

@@ -1,7 +1,7 @@
 //! Workers and controllers of release 2 and of this version read each other's reports.
 
-use chrono_flow::model::{ClusterId, Outcome, RunId, RunState, SessionId, UnixMs, Usage, WorkerId};
-use chrono_flow::rpc::wire::{ControllerRequest, Report, RunEvent, RunReport};
+use chrono_flow_model::{ClusterId, Outcome, RunId, RunState, SessionId, UnixMs, Usage, WorkerId};
+use chrono_flow_rpc::services::wire::{ControllerRequest, Report, RunEvent, RunReport};
 use tarpc::ClientMessage;
 use uuid::Uuid;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::agent::Agent;
-use chrono_flow::model::{Reason, RunId, RunState};
-use chrono_flow::rpc::codec;
-use chrono_flow::rpc::link::{Connection, Dial};
-use chrono_flow::rpc::wire::{HeldPhase, Refusal, RunRef, Stage, StageResult, WorkerClient};
+use chrono_flow_agent::Agent;
+use chrono_flow_model::{Reason, RunId, RunState};
+use chrono_flow_rpc::codec;
+use chrono_flow_rpc::link::{Connection, Dial};
+use chrono_flow_rpc::services::wire::{HeldPhase, Refusal, RunRef, Stage, StageResult, WorkerClient};
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::leader::{Leader, PATIENCE};
@@ -194,7 +194,7 @@ async fn an_unacknowledged_end_is_reported_with_its_output_after_a_restart() {
     machine.kill();
     machine.restart().await;
     let cluster = machine.leader.with(|state| state.cluster);
-    let request = chrono_flow::rpc::wire::ReadOutput { cluster, run: runs[1], from: 0, bytes_max: 1 << 20, wait_ms: 0 };
+    let request = chrono_flow_rpc::services::wire::ReadOutput { cluster, run: runs[1], from: 0, bytes_max: 1 << 20, wait_ms: 0 };
     let page = machine.worker.read_output(context(), request).await.unwrap().unwrap();
     assert_eq!((page.next, page.is_complete), (100_000, true));
     machine.leader.heartbeats(1).await;

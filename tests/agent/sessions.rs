@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use chrono_flow::agent::Agent;
-use chrono_flow::model::{Reason, RunState};
-use chrono_flow::rpc::wire::{RunRef, StageResult};
+use chrono_flow_agent::Agent;
+use chrono_flow_model::{Reason, RunState};
+use chrono_flow_rpc::services::wire::{RunRef, StageResult};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{World, config, is_alive, lines, stage, stage_in, until, with_spec};

@@ -6,11 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use chrono_flow::agent::{Agent, AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
-use chrono_flow::model::{JobId, JobSpec, Origin, OutputPart, Reason, RunId, SessionId, SpecText, Trigger, UnixMs, WorkerId, output};
-use chrono_flow::rpc::codec;
-use chrono_flow::rpc::wire::{Cancel, Order, OutputPage, ReadOutput, RevokeAck, RunRef, Stage, StageAck, StageResult, WorkerClient};
-use chrono_flow::rpc::within;
+use chrono_flow_agent::{Agent, AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
+use chrono_flow_model::runs::output;
+use chrono_flow_model::{JobId, JobSpec, Origin, OutputPart, Reason, RunId, SessionId, SpecText, Trigger, UnixMs, WorkerId};
+use chrono_flow_rpc::codec;
+use chrono_flow_rpc::services::wire::{
+    Cancel, Order, OutputPage, ReadOutput, RevokeAck, RunRef, Stage, StageAck, StageResult, WorkerClient,
+};
+use chrono_flow_rpc::within;
 use tarpc::context::Context;
 
 use crate::leader::{Ended, Leader, PATIENCE};
@@ -176,7 +179,7 @@ pub fn order<T>(leader: &Leader, body: T) -> Order<T> {
 }
 
 pub fn now() -> UnixMs {
-    chrono_flow::agent::clock::wall_now()
+    chrono_flow_platform::os::clock::wall_now()
 }
 
 /// A new run that is due now.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use chrono_flow::model::TargetKind;
+use chrono_flow_model::TargetKind;
 use serde_json::json;
 
 use crate::server::Place;

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use chrono_flow::model::{JobSpec, form};
+use chrono_flow_model::JobSpec;
+use chrono_flow_model::form;
 
 use crate::flows::has;
 use crate::teams::Teams;

@@ -7,8 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 use serde_json::Value;
 
 use crate::server::{eventually, now_ms};

@@ -229,7 +229,7 @@ fn the_listener_for_hooks_serves_nothing_else() {
     let outside = Api::new(address);
     let path = format!("/hooks/{name}?key={}", made["key"].as_str().unwrap());
     assert_eq!(output(&api, outside.call("POST", &path, &[("host", "hooks.example")], None)), "none");
-    for (method, pattern, _) in chrono_flow::http::routes() {
+    for (method, pattern, _) in chrono_flow_http::routes() {
         let expected = match (method, pattern) {
             ("GET", "/healthz") => 200,
             ("POST", "/hooks/{name}") => 401,

@@ -207,7 +207,7 @@ fn no_file_of_a_folder_is_skipped_in_silence() {
 fn the_limit_of_bytes_counts_for_all_files_together() {
     let place = Place::new();
     fs::write(place.path("small"), "@daily a\n").unwrap();
-    fs::File::create(place.path("large")).unwrap().set_len(chrono_flow::model::limits::FILES_BYTES_MAX as u64).unwrap();
+    fs::File::create(place.path("large")).unwrap().set_len(chrono_flow_model::limits::FILES_BYTES_MAX as u64).unwrap();
     let [small, large] = ["small", "large"].map(|name| place.path(name).display().to_string());
     let err = Shell::at("http://127.0.0.1:1").fails(1, &["import", "crontab", &small, &large]);
     assert!(err.contains("large: with it, the files of this import have more than 268435456 bytes"), "{err}");

@@ -69,7 +69,7 @@ fn a_token_is_revoked_by_its_name() {
 
 #[test]
 fn a_token_is_not_sent_in_plain_text_through_a_network() {
-    let token = chrono_flow::model::token::write([7; 40]);
+    let token = chrono_flow_model::rights::token::write([7; 40]);
     let err = Shell::at("http://192.0.2.7:8080").env("CHRONO_FLOW_TOKEN", &token).fails(2, &["job", "list"]);
     assert!(err.contains("doesn't send a token to http://192.0.2.7:8080 in plain text"), "{err}");
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 use jiff::Timestamp;
 use jiff::civil::{Date, date};
 use serde_json::{Value, json};

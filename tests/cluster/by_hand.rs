@@ -80,7 +80,7 @@ fn run_in_a_cluster(steps: &[String]) {
         PRELUDE.to_owned(),
         operations("--role controller"),
         // A backup and `recover` need the newest level.
-        format!("for n in 1 2 3; do eventually 'status $n | grep \"^level *{}\"'; done", chrono_flow::level::level_max()),
+        format!("for n in 1 2 3; do eventually 'status $n | grep \"^level *{}\"'; done", chrono_flow_model::level::level_max()),
         operations("grep LEADER"),
         "eventually 'test $(chrono-flow worker list | grep -cw ready) = 2'".to_owned(),
         "chrono-flow job run date-printer --wait".to_owned(),

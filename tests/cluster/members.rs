@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command, Stdio};
 
-use chrono_flow::model::limits::SESSION_LEASE_MS;
+use chrono_flow_model::limits::SESSION_LEASE_MS;
 use serde_json::{Value, json};
 
 use crate::api::Response;

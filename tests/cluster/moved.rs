@@ -8,7 +8,7 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use chrono_flow::model::{OutputPart, RunId, Stream, UnixMs};
+use chrono_flow_model::{OutputPart, RunId, Stream, UnixMs};
 use rusqlite::params;
 use serde_json::{Value, json};
 

@@ -47,7 +47,7 @@ fn a_controller_is_ready_when_it_can_work_and_otherwise_gives_the_reason() {
     assert!(metrics.contains("chrono_flow_ready 1") && metrics.contains("chrono_flow_troubles{code=\"no_worker\"} 1"), "{metrics}");
     assert!(cluster.api_of(1).get("/readyz").text.contains("[no_worker]"));
     assert!(cluster.api_of(1).get("/readyz?worker=true").expect(503)["reasons"]["worker"].is_string());
-    let zone_data = json!(chrono_flow::schedule::ZoneDataVersion::BUNDLED.to_string());
+    let zone_data = json!(chrono_flow_model::schedule::ZoneDataVersion::BUNDLED.to_string());
     eventually("it knows the time zone data of the others", || {
         let view = cluster.view(1)?;
         (0..3).all(|at| view["members"][at]["time_zone_data"] == zone_data).then_some(())

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use chrono_flow::model::invitation;
+use chrono_flow_model::rights::invitation;
 use serde_json::{Value, json};
 
 use crate::api::Api;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use chrono_flow::level::level_max;
+use chrono_flow_model::level::level_max;
 use serde_json::json;
 
 use crate::api::instant;

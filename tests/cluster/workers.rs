@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chrono_flow::model::limits::SESSION_LEASE_MS;
+use chrono_flow_model::limits::SESSION_LEASE_MS;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chrono_flow::failpoint;
+use chrono_flow_model::testing::failpoint;
 use serde_json::json;
 
 use crate::cluster::{Cluster, Options};

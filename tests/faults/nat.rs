@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use chrono_flow::model::limits::START_PERMIT_MS;
+use chrono_flow_model::limits::START_PERMIT_MS;
 use serde_json::json;
 
 use crate::api::Api;

@@ -1,7 +1,8 @@
 //! The seeds for entries and snapshots with a flow, which ends with the commands of `calendars`, and with timers.
 
-use chrono_flow::ledger::{Change, Closing, Command, Definition, FlowCommand, LOCK, Ledger, Request};
-use chrono_flow::model::{JobId, Outcome, Reason, RunId, RunState, SessionId};
+use chrono_flow_ledger::{Change, Closing, Command, Definition, FlowCommand, Ledger, Request};
+use chrono_flow_model::settings::LOCK;
+use chrono_flow_model::{JobId, Outcome, Reason, RunId, RunState, SessionId};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -19,7 +20,7 @@ pub fn life(beginning: &[Command]) -> Vec<Command> {
     let mut commands = beginning.to_vec();
     commands.extend([
         Command::Raise { level: 5 },
-        Command::Put { request: request(20), kind: LOCK.into(), key: "x".into(), value: Some("{}".into()) },
+        Command::Put { request: request(20), kind: LOCK.name.into(), key: "x".into(), value: Some("{}".into()) },
         create(21, json!({"name": "a", "command": "c"})),
         create(22, step),
         Command::Trigger { at: AT, request: request(23), job: ROOT, run: RUN, session: Some(SESSION) },

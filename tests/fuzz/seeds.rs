@@ -3,18 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow::agent::runs::Record;
-use chrono_flow::ledger::{
-    ANNOUNCEMENTS, Assign, Audit, Begin, Change, Closing, Command, Decide, Definition, Fate, Fire, Import, Lane, Ledger, Request, Session,
-    Skip, Stranger, TARGET, Tell, WaitingFate, Write, encode_entry,
+use chrono_flow_agent::runs::Record;
+use chrono_flow_ledger::{
+    Assign, Audit, Begin, Change, Closing, Command, Decide, Definition, Fate, Fire, ForeignRun, Import, Lane, Ledger, NotificationUpdate,
+    Request, Session, Skip, WaitingFate, Write, encode_entry,
 };
-use chrono_flow::model::{
+use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};
+use chrono_flow_model::{
     ClusterId, ClusterTrouble, Event, JobId, JobSpec, OnWorkerLost, Origin, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState,
     SessionId, SpecText, Stream, Trigger, UnixMs, WorkerId,
 };
-use chrono_flow::rpc::handshake::{Hello, Name, Service};
-use chrono_flow::rpc::peer::{MembersWish, PeerRequest, SnapshotChunk};
-use chrono_flow::rpc::wire::{
+use chrono_flow_rpc::auth::handshake::{Hello, Name, Service};
+use chrono_flow_rpc::services::peer::{MembersWish, PeerRequest, SnapshotChunk};
+use chrono_flow_rpc::services::wire::{
     Cancel, ControllerRequest, Heartbeat, OpenSession, Order, PROTOCOL_VERSION, ReadOutput, Report, RunEvent, RunRef, RunReport, Stage,
     WorkerRequest,
 };
@@ -199,7 +200,7 @@ fn life() -> Vec<Command> {
             held: vec![(RUN, 2)],
             unstarted_after: UnixMs::MIN,
             previous: None,
-            strangers: vec![Stranger { run: RunId(Uuid::from_u128(0xA3)), epoch: 2, has_ended: false, origin: origin() }],
+            strangers: vec![ForeignRun { run: RunId(Uuid::from_u128(0xA3)), epoch: 2, has_ended: false, origin: origin() }],
         },
         Command::Decide(Decide { at: AT, after: 1, to: second(4), part: None, fires: vec![fire(2), fire(4)], skips: vec![skip] }),
         Command::Resolve { at: second(4), fires: vec![(JobId(9), second(4), launch_id(second(4)), WaitingFate::Replace)] },
@@ -337,14 +338,14 @@ fn told() -> Vec<Command> {
     let trouble = ClusterTrouble { code: "c".into(), since: AT, sentence: "s".into(), advice: "a".into() };
     vec![
         Command::Raise { level: 3 },
-        put(90, TARGET, "t", r#"{"kind":"slack","url":"https://a"}"#),
-        put(91, ANNOUNCEMENTS, "", r#"{"notify":{"to":["t"],"late_after_s":1},"cluster_to":["t"]}"#),
-        Command::Tell(Tell::Cluster { at: AT, troubles: vec![trouble] }),
-        Command::Tell(Tell::Runs { at: AT, runs: vec![(RUN, Event::Late, None)] }),
-        Command::Tell(Tell::Seal { messages: vec![1, 2] }),
-        Command::Tell(Tell::Failing { target: "t".into(), at: AT, why: "w".into() }),
-        Command::Tell(Tell::GivenUp { messages: vec![2] }),
-        Command::Tell(Tell::Arrived { messages: vec![1] }),
+        put(90, TARGET.name, "t", r#"{"kind":"slack","url":"https://a"}"#),
+        put(91, ANNOUNCEMENTS.name, "", r#"{"notify":{"to":["t"],"late_after_s":1},"cluster_to":["t"]}"#),
+        Command::NotificationUpdate(NotificationUpdate::Cluster { at: AT, troubles: vec![trouble] }),
+        Command::NotificationUpdate(NotificationUpdate::Runs { at: AT, runs: vec![(RUN, Event::Late, None)] }),
+        Command::NotificationUpdate(NotificationUpdate::Seal { messages: vec![1, 2] }),
+        Command::NotificationUpdate(NotificationUpdate::Failing { target: "t".into(), at: AT, why: "w".into() }),
+        Command::NotificationUpdate(NotificationUpdate::GivenUp { messages: vec![2] }),
+        Command::NotificationUpdate(NotificationUpdate::Arrived { messages: vec![1] }),
     ]
 }
 
@@ -571,15 +572,15 @@ fn the_seeds_speak_the_protocol() {
         assert!(matches!(read, ClientMessage::Request(request) if request.id == 7 && binary(&request.message) == binary(&words)), "{name}");
     }
     for (name, entry) in entries() {
-        assert!(chrono_flow::ledger::decode_entry(&entry[1..]).is_ok(), "{name}");
+        assert!(chrono_flow_ledger::decode_entry(&entry[1..]).is_ok(), "{name}");
     }
     for (name, snapshot) in snapshots() {
         assert!(Ledger::decode(&snapshot).is_ok(), "{name}");
     }
     for (name, frame) in consensus_frames().into_iter().filter(|(_, frame)| frame[0] == 0) {
-        assert!(chrono_flow::consensus::fuzz::read_frame(frame[1..].to_vec()) != (name == "groups"), "{name}");
+        assert!(chrono_flow_consensus::fuzz::read_frame(frame[1..].to_vec()) != (name == "groups"), "{name}");
     }
-    assert!(chrono_flow::consensus::fuzz::read_snapshot(CLUSTER, image().into()));
+    assert!(chrono_flow_consensus::fuzz::read_snapshot(CLUSTER, image().into()));
     let files = files();
-    assert_eq!(chrono_flow::agent::fuzz::read_journal(&files[0].1[1..]), records().len());
+    assert_eq!(chrono_flow_agent::fuzz::read_journal(&files[0].1[1..]), records().len());
 }

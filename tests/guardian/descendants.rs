@@ -1,7 +1,7 @@
 //! Tests that a run is all of its processes: every kind of stop reaches them, however they have regrouped, and helpers get time to finish.
 
-use chrono_flow::agent::clock::boottime_ms;
-use chrono_flow::agent::guardian::{End, Guardian, Leftover, Notice, Spawn};
+use chrono_flow_agent::guardian::{End, Guardian, Leftover, Notice, Spawn};
+use chrono_flow_platform::os::clock::boottime_ms;
 use tokio::io::AsyncReadExt;
 
 use crate::dead_disk::DeadDisk;

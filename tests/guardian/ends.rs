@@ -1,7 +1,7 @@
 //! Tests of how runs end, and of remaining processes.
 
-use chrono_flow::agent::clock::boottime_ms;
-use chrono_flow::agent::guardian::{End, Notice};
+use chrono_flow_agent::guardian::{End, Notice};
+use chrono_flow_platform::os::clock::boottime_ms;
 use tokio::io::AsyncReadExt;
 
 use crate::support::{Fixture, is_alive, kept_by, number_in, parent_of, signal, soon, stat_field, until};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use chrono_flow::agent::clock::boottime_ms;
-use chrono_flow::agent::guardian::{End, Guardian, Leftover, Notice, Spawn, SpawnError, kill_leftover};
+use chrono_flow_agent::guardian::{End, Guardian, Leftover, Notice, Spawn, SpawnError, kill_leftover};
+use chrono_flow_platform::os::clock::boottime_ms;
 
 use crate::support::{Fixture, PATIENCE, in_ms, is_alive, kill_guardian_and_keeper, launch_on, number_in, signal, soon, spec, until};
 

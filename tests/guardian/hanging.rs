@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chrono_flow::agent::guardian::{End, Notice, SpawnError, Spawned};
+use chrono_flow_agent::guardian::{End, Notice, SpawnError, Spawned};
 use tokio::task::JoinHandle;
 
 use crate::dead_disk::DeadDisk;
@@ -80,7 +80,7 @@ async fn a_start_that_hangs_in_the_kernel_never_runs_and_does_not_keep_the_guard
     soon(fixture.guardian.clone().shutdown()).await;
     assert!(!is_alive(fixture.pid) && is_alive(stuck[0]));
     let launch = crate::support::launch_on(fixture.dir.path());
-    let next = chrono_flow::agent::guardian::Guardian::launch_within(&launch, Duration::from_secs(5));
+    let next = chrono_flow_agent::guardian::Guardian::launch_within(&launch, Duration::from_secs(5));
     assert!(next.is_ok(), "the data directory is free for the next one");
     disk.revive();
     until("it is gone", || !is_alive(stuck[0])).await;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chrono_flow::agent::guardian::{Guardian, GuardianError, Launch};
+use chrono_flow_agent::guardian::{Guardian, GuardianError, Launch};
 
 use crate::support::{Fixture, launch_on, stat_field};
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use chrono_flow::agent::guardian::{End, Notice, Spawn};
+use chrono_flow_agent::guardian::{End, Notice, Spawn};
 use futures::StreamExt;
 
 use crate::support::{Fixture, PATIENCE, children_of, is_alive, kept_by, open_files_of, soon, spec, until};

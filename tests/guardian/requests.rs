@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use chrono_flow::agent::clock::boottime_ms;
-use chrono_flow::agent::guardian::{End, Guardian, Spawn, SpawnError};
+use chrono_flow_agent::guardian::{End, Guardian, Spawn, SpawnError};
+use chrono_flow_platform::os::clock::boottime_ms;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

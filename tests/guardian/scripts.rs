@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use chrono_flow::agent::guardian::{End, Guardian, Spawn};
+use chrono_flow_agent::guardian::{End, Guardian, Spawn};
 use tokio::io::AsyncReadExt;
 
 use crate::support::{Fixture, PATIENCE, kill_guardian_and_keeper, launch_on, signal, soon, until};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chrono_flow::agent::guardian::{End, SpawnError};
-use chrono_flow::model::JobSpec;
+use chrono_flow_agent::guardian::{End, SpawnError};
+use chrono_flow_model::JobSpec;
 
 use crate::support::{Fixture, Outcome, in_ms, soon, spec, stat_field};
 

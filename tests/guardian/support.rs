@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chrono_flow::agent::clock::{Moment, boottime_ms};
-use chrono_flow::agent::guardian::{End, Guardian, Launch, Launched, Notice, Spawn, SpawnError, Spawned};
-use chrono_flow::model::JobSpec;
+use chrono_flow_agent::guardian::{End, Guardian, Launch, Launched, Notice, Spawn, SpawnError, Spawned};
+use chrono_flow_model::JobSpec;
+use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;

@@ -1,7 +1,7 @@
 //! The processor time and the peak memory of runs, compared with what their processes measure themselves.
 
-use chrono_flow::agent::guardian::Notice;
-use chrono_flow::model::Usage;
+use chrono_flow_agent::guardian::Notice;
+use chrono_flow_model::Usage;
 use tokio::io::AsyncReadExt;
 
 use crate::support::{Fixture, Running, signal, soon};

@@ -3,8 +3,8 @@
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
 
-use chrono_flow::agent::guardian::{End, Guardian, Leftover, Setuid, SpawnError};
-use chrono_flow::model::JobSpec;
+use chrono_flow_agent::guardian::{End, Guardian, Leftover, Setuid, SpawnError};
+use chrono_flow_model::JobSpec;
 
 use crate::support::{EXE, Fixture, is_alive, kept_by, kill_guardian_and_keeper, stat_field, until};
 
@@ -58,7 +58,7 @@ async fn a_command_runs_fully_as_its_user_without_extra_privileges() {
         spec.env.insert("HOME".into(), "/tmp".into());
         spec.working_dir = Some("/usr".into());
     };
-    let environment = |spawn: &mut chrono_flow::agent::guardian::Spawn| spawn.env.push(("HOME".into(), "/tmp".into()));
+    let environment = |spawn: &mut chrono_flow_agent::guardian::Spawn| spawn.env.push(("HOME".into(), "/tmp".into()));
     let running = fixture
         .start_with("echo $HOME; pwd", |spawn| {
             environment(spawn);

@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use chrono_flow::http::{Server, Settings};
-use chrono_flow::model::{RunId, RunState, Stream};
+use chrono_flow_http::{Server, Settings};
+use chrono_flow_model::{RunId, RunState, Stream};
 
 use crate::client::Connection;
 use crate::engine::run;

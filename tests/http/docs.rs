@@ -1,6 +1,6 @@
 //! Generates the tables in docs/api.md from `/openapi.json`. `UPDATE_GOLDENFILES=1` writes them.
 
-use chrono_flow::model::form;
+use chrono_flow_model::form;
 use chrono_flow_test_support::tables::{self, cell};
 use serde_json::Value;
 

@@ -1,7 +1,8 @@
 //! Tests with tokens and jobs that an earlier version has stored, and that this one would refuse or store differently.
 
-use chrono_flow::engine::api::{Asker, Engine, JobChange};
-use chrono_flow::model::{JobSpec, Token};
+use chrono_flow::engine::api::Engine;
+use chrono_flow_interface::{JobChange, Requester};
+use chrono_flow_model::{JobSpec, Token};
 use serde_json::{Value, json};
 
 use crate::server::{JSON, TestServer};
@@ -51,10 +52,10 @@ fn stored_tokens_are_traced_by_the_names_of_their_makers() {
 fn a_stored_job_keeps_a_name_that_is_both_in_env_and_a_parameter() {
     let server = TestServer::start();
     let mut spec = JobSpec::new("x", "@daily", "true");
-    spec.env.insert("PW".into(), chrono_flow::model::EnvValue::Secret("a".into()));
+    spec.env.insert("PW".into(), chrono_flow_model::EnvValue::Secret("a".into()));
     spec.parameters.insert("PW".into(), None);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(server.engine.change(JobChange::Create(spec), Asker::default())).unwrap();
+    runtime.block_on(server.engine.change(JobChange::Create(spec), Requester::default())).unwrap();
     let patch = |patch: Value| server.send_json("PATCH", "/jobs/1", &patch).status;
     assert_eq!([patch(json!({"is_enabled": false})), patch(json!({"env": {"PW": {"secret": "b"}}}))], [200, 200]);
     assert_eq!(patch(json!({"env": {"DAY": {"secret": "c"}}, "parameters": {"DAY": "2"}})), 422);

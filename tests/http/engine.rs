@@ -1,4 +1,6 @@
 //! A simulated engine: it has a ledger for the jobs, and the runs, output and troubles that a test sets.
+//!
+//! It is written against the released library, like the engine of another program. `src/interface/released.rs` answers the other calls.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};

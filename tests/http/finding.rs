@@ -1,6 +1,6 @@
 //! Tests of finding runs: by folder, worker and trigger, and by a text in their output.
 
-use chrono_flow::model::{OutputPart, Run, RunState, Stream, Trigger, WorkerId};
+use chrono_flow_model::{OutputPart, Run, RunState, Stream, Trigger, WorkerId};
 use serde_json::{Value, json};
 
 use crate::engine::{NOW, run};
@@ -36,7 +36,7 @@ fn pages(server: &TestServer, first: &str, headers: &[&str]) -> Vec<Value> {
 
 /// The number that `run` got.
 fn number(row: &Value) -> i64 {
-    row["scheduled_at"].as_str().unwrap().parse::<chrono_flow::model::UnixMs>().unwrap().since(NOW) / 1_000
+    row["scheduled_at"].as_str().unwrap().parse::<chrono_flow_model::UnixMs>().unwrap().since(NOW) / 1_000
 }
 
 fn numbers(server: &TestServer, first: &str, headers: &[&str]) -> Vec<i64> {

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use chrono_flow::http::Settings;
-use chrono_flow::model::{RunState, Stream};
+use chrono_flow_http::Settings;
+use chrono_flow_model::{RunState, Stream};
 
 use crate::client::Connection;
 use crate::engine::run;

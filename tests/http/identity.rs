@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use chrono_flow::http::Settings;
-use chrono_flow::model::RunState;
-use chrono_flow::oidc;
+use chrono_flow_http::Settings;
+use chrono_flow_http::oidc;
+use chrono_flow_model::RunState;
 use serde_json::{Value, json};
 
 use crate::client::Response;

@@ -1,8 +1,9 @@
 //! Tests of the numbers and the charts on the page of a job, and of the marks on folders.
 
-use chrono_flow::model::fates::step_of;
-use chrono_flow::model::{JobId, Run, RunId, RunState, Scope, Trigger, Unexplained};
-use chrono_flow::store::{RecordBatch, RunRecord, Step, Store};
+use chrono_flow::store::Store;
+use chrono_flow_model::fates::step_of;
+use chrono_flow_model::{JobId, Run, RunId, RunState, Scope, Trigger, Unexplained};
+use chrono_flow_store::{RecordBatch, RunRecord, Step};
 use serde_json::json;
 
 use crate::engine::{NOW, run};

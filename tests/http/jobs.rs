@@ -1,7 +1,7 @@
 //! Tests of jobs: create, read, write, delete and list.
 
-use chrono_flow::engine::api::EngineError;
-use chrono_flow::model::RunState;
+use chrono_flow_interface::EngineError;
+use chrono_flow_model::RunState;
 use serde_json::{Value, json};
 
 use crate::engine::run;

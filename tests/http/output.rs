@@ -1,8 +1,8 @@
 //! Tests of output: as text and as a live stream.
 
-use chrono_flow::engine::api::EngineError;
-use chrono_flow::http::Settings;
-use chrono_flow::model::{OutputPart, Run, RunState, Stream};
+use chrono_flow_http::Settings;
+use chrono_flow_interface::EngineError;
+use chrono_flow_model::{OutputPart, Run, RunState, Stream};
 use serde_json::Value;
 
 use crate::client::Response;

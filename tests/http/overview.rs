@@ -1,7 +1,7 @@
 //! Tests that the overview says what went wrong, and since when.
 
-use chrono_flow::model::ending::sentence;
-use chrono_flow::model::{OutputPart, Reason, Run, RunId, RunState, Stream, Trigger};
+use chrono_flow_model::runs::ending::sentence;
+use chrono_flow_model::{OutputPart, Reason, Run, RunId, RunState, Stream, Trigger};
 use serde_json::json;
 
 use crate::engine::run;

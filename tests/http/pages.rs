@@ -1,6 +1,6 @@
 //! Tests of the web UI: pages show the right data, forms change it, and input never becomes markup.
 
-use chrono_flow::model::{Reason, Run, RunId, RunState, Trigger};
+use chrono_flow_model::{Reason, Run, RunId, RunState, Trigger};
 use serde_json::{Value, json};
 
 use crate::client::Response;

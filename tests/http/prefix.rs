@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use chrono_flow::http::{Settings, routes};
-use chrono_flow::model::{OutputPart, RunState, Stream};
-use chrono_flow::ui::ASSETS;
+use chrono_flow_http::{Settings, routes};
+use chrono_flow_model::{OutputPart, RunState, Stream};
+use chrono_flow_ui::ASSETS;
 use serde_json::json;
 
 use crate::client::Response;

@@ -1,6 +1,6 @@
 //! Tests of invalid, hostile and unusual requests: each gets a response, and the server continues.
 
-use chrono_flow::http::Settings;
+use chrono_flow_http::Settings;
 use serde_json::json;
 
 use crate::client::send;

@@ -1,7 +1,7 @@
 //! Tests of runs: start, cancel and read them, and list those of ledger and database together.
 
-use chrono_flow::engine::api::EngineError;
-use chrono_flow::model::{Reason, Run, RunId, RunState};
+use chrono_flow_interface::EngineError;
+use chrono_flow_model::{Reason, Run, RunId, RunState};
 use serde_json::{Value, json};
 
 use crate::engine::{NOW, run};

@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use chrono_flow::http::{Server, Services, Settings};
-use chrono_flow::model::{OutputPart, Run, RunId};
-use chrono_flow::store::sqlite::SqliteStore;
-use chrono_flow::store::{OutputRecord, RecordBatch, Recorded, RunRecord, Step, Store};
+use chrono_flow::http::Services;
+use chrono_flow::store::Store;
+use chrono_flow_http::{Server, Settings};
+use chrono_flow_model::{OutputPart, Run, RunId};
+use chrono_flow_store::sqlite::SqliteStore;
+use chrono_flow_store::{OutputRecord, RecordBatch, Recorded, RunRecord, Step};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;

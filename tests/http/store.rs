@@ -1,4 +1,4 @@
-//! The real database, which a test can make unavailable.
+//! The real database, which a test can make unavailable. It is written against the released library, like the database of another program.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

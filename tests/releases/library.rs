@@ -1,6 +1,6 @@
 //! The public names of the library that releases have. If one of them no longer resolves, this file does not compile.
 //!
-//! Add the new names of a release here. Never remove one: give it a line in `src/released/paths.rs`.
+//! The library is frozen, so this list never changes. If an item moves or gets another name, change its line in `src/released/paths.rs`.
 #![allow(unused_imports)]
 
 /// Imports the names of each module in a scope of their own.

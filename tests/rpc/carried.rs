@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use chrono_flow::consensus::{Member, MemberRole, PeerQueues, Queued, Status, Transport};
-use chrono_flow::model::{ClusterId, NodeId, UnixMs};
-use chrono_flow::peers::{Node, PeerLinks, PeerRequests, PeerServer};
-use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::handshake::Service;
-use chrono_flow::rpc::listen::Listener;
-use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
-use chrono_flow::rpc::wire::Refusal;
+use chrono_flow_consensus::peers::{Node, PeerLinks, PeerRequests, PeerServer};
+use chrono_flow_consensus::{Member, MemberRole, PeerQueues, Queued, Status, Transport};
+use chrono_flow_model::{ClusterId, NodeId, UnixMs};
+use chrono_flow_rpc::auth::handshake::Service;
+use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::Refusal;
+use chrono_flow_rpc::tcp::dial::TcpDial;
+use chrono_flow_rpc::tcp::listen::Listener;
 use tokio::sync::watch;
 
 use crate::proxy::Proxy;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chrono_flow::peers::founding::Founding;
+use chrono_flow_consensus::peers::founding::Founding;
 
 use crate::group::Group;
 use crate::support::CLUSTER;

@@ -3,10 +3,11 @@
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use chrono_flow::model::{ClusterId, WorkerId};
-use chrono_flow::rpc::handshake::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, HandshakeError, Hello, Name, Service, accept, dial};
-use chrono_flow::rpc::secret::{ClusterSecret, SECRET_BYTES_MAX, SecretError};
-use chrono_flow::rpc::wire::PROTOCOL_VERSION;
+use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_rpc::auth::handshake::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, HandshakeError, Hello, Name, Service};
+use chrono_flow_rpc::auth::secret::{ClusterSecret, SECRET_BYTES_MAX, SecretError};
+use chrono_flow_rpc::released::handshake::{accept, dial};
+use chrono_flow_rpc::services::wire::PROTOCOL_VERSION;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 use crate::support::{CLUSTER, OTHER_CLUSTER, hello, secret};

@@ -1,8 +1,8 @@
 //! Workers and controllers of release 2 and of this version read each other's heartbeats and grants.
 
-use chrono_flow::model::worker::NodeVersion;
-use chrono_flow::model::{ClusterId, SessionId, UnixMs, WorkerId};
-use chrono_flow::rpc::wire::{ControllerRequest, Grant, Heartbeat, Layout};
+use chrono_flow_model::worker::NodeVersion;
+use chrono_flow_model::{ClusterId, SessionId, UnixMs, WorkerId};
+use chrono_flow_rpc::services::wire::{ControllerRequest, Grant, Heartbeat, Layout};
 use tarpc::context::Context;
 use uuid::Uuid;
 

@@ -3,11 +3,11 @@
 use std::io;
 use std::time::Duration;
 
-use chrono_flow::model::SessionId;
-use chrono_flow::rpc::codec::transport;
-use chrono_flow::rpc::handshake::{HANDSHAKE_TIMEOUT, Service};
-use chrono_flow::rpc::wire::{FRAME_BYTES_MAX, Order, PROTOCOL_VERSION, Refusal};
-use chrono_flow::rpc::{WorkerClient, within};
+use chrono_flow_model::SessionId;
+use chrono_flow_rpc::auth::handshake::{HANDSHAKE_TIMEOUT, Service};
+use chrono_flow_rpc::codec::transport;
+use chrono_flow_rpc::services::wire::{FRAME_BYTES_MAX, Order, PROTOCOL_VERSION, Refusal};
+use chrono_flow_rpc::{WorkerClient, within};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

@@ -3,13 +3,13 @@
 use std::io;
 use std::sync::Arc;
 
-use chrono_flow::model::ClusterId;
-use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::handshake::Service;
-use chrono_flow::rpc::link::Connection;
-use chrono_flow::rpc::listen::Listener;
-use chrono_flow::rpc::secret::ClusterSecret;
-use chrono_flow::shutdown::Shutdown;
+use chrono_flow_model::ClusterId;
+use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_rpc::auth::handshake::Service;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_rpc::link::Connection;
+use chrono_flow_rpc::tcp::dial::TcpDial;
+use chrono_flow_rpc::tcp::listen::Listener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use chrono_flow::consensus::MemberChange;
-use chrono_flow::model::NodeId;
-use chrono_flow::peers::CallError;
-use chrono_flow::peers::founding::{Founding, FoundingError};
-use chrono_flow::rpc::handshake::Service;
-use chrono_flow::rpc::peer::MembersWish;
-use chrono_flow::rpc::wire::Refusal;
+use chrono_flow_consensus::MemberChange;
+use chrono_flow_consensus::peers::CallError;
+use chrono_flow_consensus::peers::founding::{Founding, FoundingError};
+use chrono_flow_model::NodeId;
+use chrono_flow_rpc::auth::handshake::Service;
+use chrono_flow_rpc::services::peer::MembersWish;
+use chrono_flow_rpc::services::wire::Refusal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::group::{Group, NOW};

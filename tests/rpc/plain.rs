@@ -1,8 +1,9 @@
 //! Tests that a node with a secret refuses plain text in both directions, and that both sides learn why.
 
-use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::handshake::{HandshakeError, Service, accept};
-use chrono_flow::rpc::wire::PROTOCOL_VERSION;
+use chrono_flow_rpc::auth::handshake::{HandshakeError, Service};
+use chrono_flow_rpc::released::handshake::accept;
+use chrono_flow_rpc::services::wire::PROTOCOL_VERSION;
+use chrono_flow_rpc::tcp::dial::TcpDial;
 use hmac::{Hmac, Mac};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

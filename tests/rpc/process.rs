@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::secret::ClusterSecret;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_rpc::tcp::dial::TcpDial;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::watch;
 

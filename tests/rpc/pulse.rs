@@ -1,7 +1,7 @@
 //! Controllers of release 2 and of this version read each other's pulses.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::rpc::peer::{PeerResponse, Pulse};
+use chrono_flow_model::UnixMs;
+use chrono_flow_rpc::services::peer::{PeerResponse, Pulse};
 
 /// The variant `Pulse`, and the fields of release 2: the time, the applied index and the level.
 type Released = (u32, UnixMs, u64, u32);

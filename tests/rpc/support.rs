@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use chrono_flow::model::{ClusterId, NodeId};
-use chrono_flow::rpc::credentials::Credentials;
-use chrono_flow::rpc::handshake::{Hello, Name, Service};
-use chrono_flow::rpc::secret::ClusterSecret;
+use chrono_flow_model::{ClusterId, NodeId};
+use chrono_flow_rpc::auth::credentials::Credentials;
+use chrono_flow_rpc::auth::handshake::{Hello, Name, Service};
+use chrono_flow_rpc::auth::secret::ClusterSecret;
 use uuid::Uuid;
 
 pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(0xC1));

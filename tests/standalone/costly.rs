@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-use chrono_flow::model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_test_support::api::{Api, instant};
 use chrono_flow_test_support::server::{Place, Server};
 use chrono_flow_test_support::wait::{eventually, now_ms};

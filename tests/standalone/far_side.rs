@@ -36,11 +36,11 @@ pub fn self_signed() -> Certified {
 
 /// The settings of a server with this certificate. With `client`, it accepts only clients with that one.
 pub fn tls(own: &Certified, client: Option<&Certified>) -> ServerConfig {
-    let builder = ServerConfig::builder_with_provider(chrono_flow::tls::provider()).with_safe_default_protocol_versions().unwrap();
+    let builder = ServerConfig::builder_with_provider(chrono_flow_platform::tls::provider()).with_safe_default_protocol_versions().unwrap();
     let verifier = client.map_or_else(WebPkiClientVerifier::no_client_auth, |client| {
         let mut roots = RootCertStore::empty();
         roots.add(client.cert.der().clone()).unwrap();
-        WebPkiClientVerifier::builder_with_provider(roots.into(), chrono_flow::tls::provider()).build().unwrap()
+        WebPkiClientVerifier::builder_with_provider(roots.into(), chrono_flow_platform::tls::provider()).build().unwrap()
     });
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
     builder.with_client_cert_verifier(verifier).with_single_cert(vec![own.cert.der().clone()], key).unwrap()

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 
-use chrono_flow::agent::request::{SUBCOMMAND, encode};
+use chrono_flow_agent::http_request::{SUBCOMMAND, encode};
 use serde_json::{Value, json};
 
 use crate::requests::read_request;

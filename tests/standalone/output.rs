@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use chrono_flow::http::FOLLOWERS_MAX_DEFAULT;
+use chrono_flow_http::FOLLOWERS_MAX_DEFAULT;
 use serde_json::json;
 
 use crate::api::Row;

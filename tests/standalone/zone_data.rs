@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use chrono_flow::schedule::ZoneDataVersion;
+use chrono_flow_model::schedule::ZoneDataVersion;
 use serde_json::{Value, json};
 
 use crate::api::{instant, parse_ms};
@@ -73,7 +73,7 @@ fn newer_data_of_the_system_names_the_jobs_that_it_would_move_and_moves_none() {
     };
     let trouble = eventually("it warns", warning);
     assert!(trouble["summary"].as_str().unwrap().starts_with("The rules for Asia/Tokyo have changed: the system has 2999a"), "{trouble}");
-    let first = chrono_flow::model::UnixMs((change_s + 2 * 3_600) * 1_000);
+    let first = chrono_flow_model::UnixMs((change_s + 2 * 3_600) * 1_000);
     assert!(trouble["impact"].as_str().unwrap().ends_with(&format!("{first}: noon, starts after.")), "{trouble}");
     assert_eq!(api.get("/readyz").status, 200);
     let next = api.get(&format!("/jobs/{}", after["id"])).expect(200)["next_fire_at"].take();

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use chrono_flow::model::{JobId, JobRecord, JobSpec, RunState};
-use chrono_flow::store::sqlite::SqliteStore;
-use chrono_flow::store::{ChangeRecord, JobFilter, RecordBatch, RunRecord, Store, StoreError};
+use chrono_flow_model::{JobFilter, JobId, JobRecord, JobSpec, RunState};
+use chrono_flow_store::sqlite::SqliteStore;
+use chrono_flow_store::{ChangeRecord, ClusterBinding, HistoryReader, HistoryWriter, RecordBatch, RunRecord, StoreError};
 use rusqlite::Connection;
 use tempfile::TempDir;
 
@@ -200,7 +200,7 @@ async fn a_job_of_the_first_version_can_be_read() {
         "catch_up_max":100,"start_deadline_s":30,"starts_at":"2026-01-31T12:00:00Z","ends_at":null,"max_output_bytes":1048576}"#;
     harness.raw().execute("UPDATE jobs SET spec = ?1 WHERE id = 1", [json]).unwrap();
     let spec = all_jobs(&*harness.open().await).await[0].spec.as_ref().unwrap().read().unwrap();
-    assert_eq!((spec.command.as_deref(), spec.overlap), (Some("date"), chrono_flow::model::Overlap::QueueOne));
+    assert_eq!((spec.command.as_deref(), spec.overlap), (Some("date"), chrono_flow_model::Overlap::QueueOne));
     assert_eq!(spec.starts_at.unwrap().to_string(), "2026-01-31T12:00:00Z");
 }
 
@@ -218,7 +218,7 @@ async fn a_row_that_the_database_refuses_is_set_aside_with_its_content() {
         assert_eq!(store.run(run_id(number)).await.unwrap().is_some(), number != 13);
     }
     let kept: String = raw.query_row("SELECT content FROM set_aside WHERE error LIKE '%not this one%'", [], |row| row.get(0)).unwrap();
-    assert_eq!(serde_json::from_str::<chrono_flow::model::Run>(&kept).unwrap(), run(13, JobId(13), NOON, RunState::Failed));
+    assert_eq!(serde_json::from_str::<chrono_flow_model::Run>(&kept).unwrap(), run(13, JobId(13), NOON, RunState::Failed));
 }
 
 /// Even if it has written something before it failed.
@@ -318,6 +318,6 @@ async fn a_full_disk_is_unavailable_and_loses_nothing() {
 #[tokio::test]
 async fn a_store_of_the_library_reaches_the_engine_without_a_bridge() {
     let (_harness, store) = open_fresh::<Sqlite>().await;
-    let released: Arc<dyn Store> = store.clone();
+    let released: Arc<dyn chrono_flow::store::Store> = store.clone();
     assert!(std::ptr::addr_eq(Arc::as_ptr(&released.into_writer()), Arc::as_ptr(&store)));
 }

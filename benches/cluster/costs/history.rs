@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{JobId, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
-use chrono_flow::store::{RecordBatch, RunRecord, Step, Store};
+use chrono_flow_model::{JobId, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::{HistoryWriter, RecordBatch, RunRecord, Step};
 use tokio_postgres::Statement;
 use tokio_postgres::types::ToSql;
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! The wait of a run at a full worker beside an idle one.
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::JobSpec;
+use chrono_flow_model::JobSpec;
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::once;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 use chrono_flow_test_support::random::Random;
 use serde_json::json;
 

@@ -8,7 +8,7 @@ mod uses;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use chrono_flow::model::{JobSpec, Overlap, UnixMs};
+use chrono_flow_model::{JobSpec, Overlap, UnixMs};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 use serde_json::{Value, json};
 
 use crate::support::now;

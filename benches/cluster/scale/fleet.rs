@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{JobSpec, UnixMs};
+use chrono_flow_model::{JobSpec, UnixMs};
 
 use crate::cluster::{Cluster, wait_for};
 use crate::postgres::Postgres;

@@ -13,14 +13,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use chrono_flow::model::worker::NodeVersion;
-use chrono_flow::model::{Epoch, Outcome, RunId, RunState, UnixMs, WorkerId};
-use chrono_flow::rpc::codec::transport;
-use chrono_flow::rpc::credentials::Credentials;
-use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::handshake::{Name, Service};
-use chrono_flow::rpc::link::Connection;
-use chrono_flow::rpc::wire::*;
+use chrono_flow_model::worker::NodeVersion;
+use chrono_flow_model::{Epoch, Outcome, RunId, RunState, UnixMs, WorkerId};
+use chrono_flow_rpc::auth::credentials::Credentials;
+use chrono_flow_rpc::auth::handshake::{Name, Service};
+use chrono_flow_rpc::codec::transport;
+use chrono_flow_rpc::link::Connection;
+use chrono_flow_rpc::services::wire::*;
+use chrono_flow_rpc::tcp::dial::TcpDial;
 use futures::{SinkExt, StreamExt};
 use tarpc::{ClientMessage, Request, Response};
 use tokio::io::AsyncWriteExt;
@@ -190,8 +190,14 @@ impl Light {
         let (state, worker) = (self.state.borrow(), self.name.clone());
         let Some(SessionOpened { cluster, session, grant }) = &state.opened else {
             let (data_dir, address) = (self.data_dir, String::new());
-            let caller =
-                chrono_flow::agent::calls::Caller { worker, data_dir, address, labels: labels(self.number), slots: SLOTS, accounts: None };
+            let caller = chrono_flow_agent::cluster::calls::Caller {
+                worker,
+                data_dir,
+                address,
+                labels: labels(self.number),
+                slots: SLOTS,
+                accounts: None,
+            };
             return ControllerRequest::OpenSession { request: caller.open_session(Default::default(), now()) };
         };
         let heartbeat = Heartbeat {
@@ -210,7 +216,7 @@ impl Light {
             findings: Vec::new(),
             secret_files: None,
             accounts: None,
-            level: Some(chrono_flow::level::level_max()),
+            level: Some(chrono_flow_model::level::level_max()),
         };
         ControllerRequest::Heartbeat { heartbeat }
     }

@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use chrono_flow::model::{SpecText, UnixMs};
-use chrono_flow::store::postgres::{PostgresConfig, migrate};
-use chrono_flow::store::sqlite::SqliteStore;
+use chrono_flow_model::{SpecText, UnixMs};
+use chrono_flow_store::postgres::{PostgresConfig, migrate};
+use chrono_flow_store::sqlite::SqliteStore;
 use serde_json::json;
 
 use crate::api::Api;

@@ -1,8 +1,7 @@
 //! The checks after the faults: backfills end, and the rows agree with the oracle and with the balance.
 
 use chrono_flow_engine::query::due;
-use chrono_flow_interface::released::Engine;
-use chrono_flow_interface::{CalendarsApi, JobChange, Requester as Asker};
+use chrono_flow_interface::{CalendarsApi, JobChange, JobsApi, Requester};
 use chrono_flow_model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, PastRevision, Trigger};
 
 use crate::clocks::DAY;
@@ -21,8 +20,8 @@ impl Sim {
         let spec = JobSpec { overlap: Overlap::Skip, lost_after_s: 20, ..JobSpec::new("dated slowly", "*/3 * * * * *", "4000 100 0") };
         let request = BackfillRequest { from: DAY, until: DAY + 6_000, only: Only::All, parallel_max: 1, dry_run: false };
         self.ask(leader, async move |engine, _| {
-            if let Ok(Some(job)) = engine.change(JobChange::Create(spec), Asker::default()).await.map(|changed| changed.job) {
-                let _ = engine.start_backfill(job.id, request, Asker::default()).await;
+            if let Ok(Some(job)) = engine.change(JobChange::Create(spec), Requester::default()).await.map(|changed| changed.job) {
+                let _ = engine.start_backfill(job.id, request, Requester::default()).await;
             }
         });
     }

@@ -1,7 +1,6 @@
 //! Users of calendars: they open and close days and windows, change the jobs that depend on them, skip runs, and steer backfills.
 
-use chrono_flow_interface::released::Engine;
-use chrono_flow_interface::{CalendarChange, CalendarsApi, JobChange, Requester as Asker};
+use chrono_flow_interface::{CalendarChange, CalendarsApi, JobChange, JobsApi, Requester};
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::{
@@ -109,17 +108,17 @@ impl Sim {
             33 => self.change(id, JobChange::ForceDelete { id: job, expected: None }),
             34..=60 => {
                 let at = JobFires::of(whole).ok()?.next_after(now + random.below(12_000) as i64).filter(|_| random.chance(75));
-                self.ask(id, async move |engine, _| drop(engine.skip(job, at, false, Asker::default()).await));
+                self.ask(id, async move |engine, _| drop(engine.skip(job, at, false, Requester::default()).await));
             }
             61..=67 => {
                 let at = any(&mut random, self.witness.ledger.marks(job).skips.keys().copied().filter(|at| *at > now));
-                self.ask(id, async move |engine, _| drop(engine.skip(job, at, true, Asker::default()).await));
+                self.ask(id, async move |engine, _| drop(engine.skip(job, at, true, Requester::default()).await));
             }
             68..=87 => {
                 let (from, only) = (now - random.below(40_000) as i64, random.pick(&[Only::All, Only::All, Only::Missing, Only::Failed]));
                 let (until, parallel_max) = (from + random.pick(&[5_000, 15_000]), random.pick(&[1, 2, 4]));
                 let request = BackfillRequest { from, until, only, parallel_max, dry_run: false };
-                self.ask(id, async move |engine, _| drop(engine.start_backfill(job, request, Asker::default()).await));
+                self.ask(id, async move |engine, _| drop(engine.start_backfill(job, request, Requester::default()).await));
             }
             _ => {
                 use BackfillAction::*;
@@ -132,7 +131,7 @@ impl Sim {
     }
 
     pub fn steer(&mut self, id: NodeId, backfill: RunId, action: BackfillAction) {
-        self.ask(id, async move |engine, _| drop(engine.steer_backfill(backfill, action, Asker::default()).await));
+        self.ask(id, async move |engine, _| drop(engine.steer_backfill(backfill, action, Requester::default()).await));
     }
 
     /// The author is the true time of the request.
@@ -140,7 +139,7 @@ impl Sim {
         let mut calendar = self.witness.ledger.calendar(name).map(|it| it.calendar.clone()).unwrap_or_default();
         edit(&mut calendar);
         let change = CalendarChange { name: name.into(), calendar: Some(calendar), ..CalendarChange::default() };
-        let asker = Asker { author: (DAY.0 + self.now_ms as i64).to_string(), ..Asker::default() };
+        let asker = Requester { author: (DAY.0 + self.now_ms as i64).to_string(), ..Requester::default() };
         self.ask(id, async move |engine, _| drop(engine.set_calendar(change, asker).await));
     }
 
@@ -158,7 +157,7 @@ impl Sim {
         }
         self.ask(id, async move |engine, _| {
             for spec in specs {
-                let _ = engine.change(JobChange::Create(spec), Asker::default()).await;
+                let _ = engine.change(JobChange::Create(spec), Requester::default()).await;
             }
         });
     }

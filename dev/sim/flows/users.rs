@@ -1,8 +1,7 @@
 //! Users of flows: they make random graphs with fan-outs, locks and `needs`, change them while they run, and start, cancel and resume
 //! flows.
 
-use chrono_flow_interface::released::Engine;
-use chrono_flow_interface::{JobChange, Requester as Asker};
+use chrono_flow_interface::{JobChange, JobsApi, Requester, WorkersApi};
 use chrono_flow_ledger::{Command, FlowCommand, Request, encode_entry};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{Edge, FanOut, JobId, JobSpec, Lock, Need, NodeId, On, Overlap, Per, Reason, RunId, WorkerId};
@@ -137,7 +136,7 @@ impl Sim {
             95..=98 => self.drain(id, choice == 95),
             _ => {
                 let worker = self.witness.ledger.ended_sessions().next()?.worker.clone();
-                self.ask(id, async move |engine, _| drop(engine.forget_worker(worker, Asker::default()).await));
+                self.ask(id, async move |engine, _| drop(engine.forget_worker(worker, Requester::default()).await));
             }
         }
         self.trace("use flows", choice, job.0 as u64);
@@ -159,7 +158,7 @@ impl Sim {
         }
         self.ask(id, async move |engine, _| {
             for spec in specs {
-                let _ = engine.change(JobChange::Create(spec), Asker::default()).await;
+                let _ = engine.change(JobChange::Create(spec), Requester::default()).await;
             }
         });
     }
@@ -191,7 +190,7 @@ impl Sim {
     pub fn drain(&mut self, id: NodeId, is_drained: bool) {
         let worker = WorkerId(DRAINED.into());
         if self.witness.ledger.is_drained(&worker) != is_drained {
-            self.ask(id, async move |engine, _| drop(engine.drain_worker(worker, is_drained, Asker::default()).await));
+            self.ask(id, async move |engine, _| drop(engine.drain_worker(worker, is_drained, Requester::default()).await));
         }
     }
 

@@ -140,7 +140,7 @@ fn use_every_form(way: Way) {
     routes::all_were_used(&user);
     let unused: Vec<_> = user.seen.difference(&user.pressed).collect();
     assert!(unused.is_empty(), "no test presses these buttons: {unused:#?}");
-    for (_, path, _) in chrono_flow::http::routes().filter(|(method, path, _)| *method == "POST" && path.starts_with("/ui/")) {
+    for (_, path, _) in chrono_flow_http::routes().filter(|(method, path, _)| *method == "POST" && path.starts_with("/ui/")) {
         let is_used = user.pressed.iter().any(|button| button.starts_with(&format!("{path} ")));
         assert!(is_used, "no test sends a form to {path}");
     }
@@ -207,7 +207,7 @@ fn sign_in_at(provider: &Provider, user: &mut User) {
 
 fn look_at_every_page(user: &mut User, run: &str) {
     let is_page = |path: &str| path.starts_with("/ui/") && !path.starts_with("/ui/assets/");
-    for (_, path, _) in chrono_flow::http::routes().filter(|(method, path, _)| *method == "GET" && is_page(path)) {
+    for (_, path, _) in chrono_flow_http::routes().filter(|(method, path, _)| *method == "GET" && is_page(path)) {
         user.browser.go(&path.replace("{id}", "1").replace("{run}", run));
         user.look();
     }

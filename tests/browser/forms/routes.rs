@@ -68,7 +68,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
 
 #[test]
 fn every_route_that_changes_something_has_a_page_or_a_reason() {
-    let routes = chrono_flow::http::routes().filter(|(method, path, _)| *method != "GET" && !path.starts_with("/ui/"));
+    let routes = chrono_flow_http::routes().filter(|(method, path, _)| *method != "GET" && !path.starts_with("/ui/"));
     let routes: BTreeSet<String> = routes.map(|(method, path, _)| format!("{method} {path}")).collect();
     let listed = ON_PAGES.iter().flat_map(|(routes, ..)| *routes).chain(EXCEPTIONS.iter().map(|(route, _)| route));
     let listed: BTreeSet<String> = listed.map(|route| (*route).to_owned()).collect();

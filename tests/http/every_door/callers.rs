@@ -1,6 +1,7 @@
 //! Every kind of caller.
 
-use chrono_flow::model::{Role, token};
+use chrono_flow_model::Role;
+use chrono_flow_model::rights::token;
 use chrono_flow_test_support::api::{Api, instant};
 use serde_json::{Value, json};
 

@@ -5,8 +5,8 @@ mod objects;
 mod previews;
 mod requests;
 
-use chrono_flow::http::routes;
-use chrono_flow::model::Role;
+use chrono_flow_http::routes;
+use chrono_flow_model::Role;
 use chrono_flow_test_support::api::{Api, Response};
 use chrono_flow_test_support::server::Place;
 use serde_json::json;

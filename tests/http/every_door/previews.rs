@@ -1,6 +1,6 @@
 //! Calls each preview, check and dry run, and then its change. Both must refuse the same callers, with the same words.
 
-use chrono_flow::http::routes;
+use chrono_flow_http::routes;
 use chrono_flow_test_support::api::{Api, Response};
 use chrono_flow_test_support::server::Place;
 use serde_json::{Value, json};

@@ -1,6 +1,7 @@
 //! A change touches only what it names, for random jobs. Their values come from the schema, so new fields are included.
 
-use chrono_flow::model::{JobSpec, form};
+use chrono_flow_model::JobSpec;
+use chrono_flow_model::form;
 use serde_json::{Map, Value, json};
 
 use crate::random::{OnPanic, Random, seeds};

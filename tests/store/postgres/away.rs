@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use chrono_flow::model::{ClusterId, JobId, RunState};
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
-use chrono_flow::store::{RecordBatch, Recorded, RunRecord, Step, Store, StoreError};
+use chrono_flow_model::{ClusterId, JobId, RunState};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::{ClusterBinding, HistoryReader, HistoryWriter, RecordBatch, Recorded, RunRecord, Step, StoreError};
 use uuid::Uuid;
 
 use super::{OnPostgres, until};

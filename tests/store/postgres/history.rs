@@ -1,7 +1,7 @@
 //! Tests of daily partitions, and of texts that PostgreSQL can't store.
 
-use chrono_flow::model::{JobId, JobRecord, JobSpec, Run, RunId, RunState, Stream, UnixMs, WorkerId};
-use chrono_flow::store::{JobFilter, OutputRecord, RecordBatch, Retention, RunFilter, RunRecord, Store};
+use chrono_flow_model::{JobFilter, JobId, JobRecord, JobSpec, Run, RunFilter, RunId, RunState, Stream, UnixMs, WorkerId};
+use chrono_flow_store::{HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Retention, RunRecord};
 
 use super::OnPostgres;
 use crate::suite::{NO_STEP, NOON, all_jobs, change, job, open_fresh, part, record, record_page, reopen, run, run_id};

@@ -1,7 +1,7 @@
 //! Tests of several hosts: a primary and its standby.
 
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
-use chrono_flow::store::{Store, StoreError};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::{ClusterBinding, HistoryWriter, StoreError};
 use futures::future::join_all;
 use tokio::net::TcpListener;
 

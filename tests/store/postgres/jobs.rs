@@ -1,7 +1,7 @@
 //! Tests of unreadable rows of jobs.
 
-use chrono_flow::model::{JobId, JobRecord};
-use chrono_flow::store::{JobFilter, Store};
+use chrono_flow_model::{JobFilter, JobId, JobRecord};
+use chrono_flow_store::{HistoryReader, HistoryWriter};
 
 use super::OnPostgres;
 use crate::suite::{Harness, all_jobs, change, job, open_fresh, spec};

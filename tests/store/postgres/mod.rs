@@ -15,7 +15,7 @@ mod urls;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
 
 use crate::postgres_server::Postgres;
 use crate::suite::Harness;

@@ -3,9 +3,9 @@
 use std::io::Read;
 use std::process::{Command, Stdio};
 
-use chrono_flow::model::{JobId, RunState};
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore, migrate};
-use chrono_flow::store::{Retention, Store};
+use chrono_flow_model::{JobId, RunState};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore, migrate};
+use chrono_flow_store::{HistoryWriter, Retention};
 
 use super::{OnPostgres, until};
 use crate::postgres_server::{Postgres, binaries};

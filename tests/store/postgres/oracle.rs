@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use chrono_flow::store::Store;
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::{ClusterBinding, HistoryReader, HistoryWriter};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio_postgres::Client;

@@ -9,9 +9,9 @@ use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chrono_flow::model::{JobId, Run, RunState};
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
-use chrono_flow::store::{Retention, Store};
+use chrono_flow_model::{JobId, Run, RunState};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::{HistoryReader, HistoryWriter, Retention};
 use tempfile::TempDir;
 
 use crate::port::reserve_port;

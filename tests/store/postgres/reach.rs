@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore, migrate};
-use chrono_flow::store::{Store, StoreError};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore, migrate};
+use chrono_flow_store::{HistoryWriter, StoreError};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tempfile::TempDir;
 

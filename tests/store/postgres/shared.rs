@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use chrono_flow::model::{ClusterId, JobId, Run, RunState};
-use chrono_flow::store::postgres::{PostgresStore, migrate};
-use chrono_flow::store::{ChangeRecord, RecordBatch, Recorded, Retention, RunRecord, Step, Store, StoreError};
+use chrono_flow_model::{ClusterId, JobId, Run, RunState};
+use chrono_flow_store::postgres::{PostgresStore, migrate};
+use chrono_flow_store::{
+    ChangeRecord, ClusterBinding, HistoryReader, HistoryWriter, RecordBatch, Recorded, Retention, RunRecord, Step, StoreError,
+};
 use uuid::Uuid;
 
 use super::{OnPostgres, until};

@@ -1,6 +1,6 @@
 //! Tests of URLs that need no server: their forms, refusals and warnings. Nothing here connects.
 
-use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
+use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::random::{OnPanic, Random, seeds};

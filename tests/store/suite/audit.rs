@@ -1,7 +1,7 @@
 //! Promises about the audit: records don't change, and manipulations are noticed.
 
-use chrono_flow::model::{AuditRecord, RunId, UnixMs};
-use chrono_flow::store::{AUDIT_OF_FOLDER_MAX, Store};
+use chrono_flow_model::{AuditRecord, RunId, UnixMs};
+use chrono_flow_store::{AUDIT_OF_FOLDER_MAX, HistoryReader, HistoryWriter};
 
 use super::{Harness, open_fresh};
 

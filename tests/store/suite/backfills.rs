@@ -1,8 +1,7 @@
 //! Promises about runs of backfills, deleted history, and last successes.
 
-use chrono_flow::model::{JobId, Reason, Run, RunId, RunState, Stream, Trigger, UnixMs};
-use chrono_flow::store::{OutputRecord, RecordBatch, Retention, RunCursor, RunFilter, RunRecord, Step, Store};
-use chrono_flow_store::last_whole_run;
+use chrono_flow_model::{JobId, Reason, Run, RunCursor, RunFilter, RunId, RunState, Stream, Trigger, UnixMs};
+use chrono_flow_store::{HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Retention, RunRecord, Step, last_whole_run};
 
 use super::{Harness, LEDGER, NO_STEP, NOON, change, deletion, job, open_fresh, part, record, record_page, run, run_id, spec};
 
@@ -17,11 +16,11 @@ fn filled(number: u64, due: UnixMs, end: UnixMs) -> Run {
     Run { trigger: Trigger::Backfill, backfill_id: Some(run_id(7)), started_at: Some(end), finished_at: Some(end), ..live(number, due) }
 }
 
-async fn prune(store: &impl Store, older_than: Option<UnixMs>, runs_max: Option<u64>) -> u64 {
+async fn prune(store: &impl HistoryWriter, older_than: Option<UnixMs>, runs_max: Option<u64>) -> u64 {
     store.prune_runs(Retention { older_than, runs_max, batch_max: 10_000 }).await.unwrap()
 }
 
-async fn all(store: &impl Store) -> Vec<Run> {
+async fn all(store: &impl HistoryWriter) -> Vec<Run> {
     let mut all = Vec::new();
     loop {
         let page = store.runs(&RunFilter::default(), all.last().map(RunCursor::of), 1_000).await.unwrap();

@@ -1,7 +1,7 @@
 //! Promises about recording changes of jobs (PROTOCOL F1, F4, F6).
 
-use chrono_flow::model::{JobId, JobRecord, SpecText};
-use chrono_flow::store::{ChangeRecord, Recorded, Step, Store};
+use chrono_flow_model::{JobId, JobRecord, SpecText};
+use chrono_flow_store::{ChangeRecord, HistoryReader, HistoryWriter, Recorded, Step};
 
 use super::{Harness, LEDGER, NO_STEP, all_jobs, change, deletion, job, open_fresh, spec};
 
@@ -10,7 +10,7 @@ fn at(ledger_index: u64, job: JobRecord) -> ChangeRecord {
 }
 
 /// The revision and the name of each job, in short form.
-async fn short(store: &impl Store) -> Vec<String> {
+async fn short(store: &impl HistoryWriter) -> Vec<String> {
     let name = |job: &JobRecord| job.spec.as_ref().unwrap().read().unwrap().name;
     all_jobs(store).await.iter().map(|job| format!("{}r{} {}", job.id, job.revision, name(job))).collect()
 }

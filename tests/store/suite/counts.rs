@@ -1,8 +1,8 @@
 //! Promises about counts of runs and usual durations.
 
-use chrono_flow::model::fates::{start_of, step_of};
-use chrono_flow::model::{Fates, JobId, JobRecord, Run, RunState, Scope, Trigger, Unexplained, UnixMs};
-use chrono_flow::store::{RecordBatch, Retention, RunRecord, Store};
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::{Fates, JobId, JobRecord, Run, RunState, Scope, Trigger, Unexplained, UnixMs};
+use chrono_flow_store::{HistoryReader, HistoryWriter, RecordBatch, Retention, RunRecord};
 
 use super::{Harness, LEDGER, NO_STEP, NOON, change, deletion, job, open_fresh, reopen, run, run_id, spec};
 
@@ -13,13 +13,13 @@ const fn step_of_noon() -> i32 {
 }
 
 /// Records runs that each represent `count` scheduled ones in this step.
-async fn record(store: &impl Store, ledger_index: u64, runs: &[(Run, u64)]) {
+async fn record(store: &impl HistoryWriter, ledger_index: u64, runs: &[(Run, u64)]) {
     let record = |(run, count): &(Run, u64)| RunRecord { fires: vec![(STEP, *count)], ..RunRecord::new(ledger_index, run.clone()) };
     let batch = RecordBatch { runs: runs.iter().map(record).collect(), ..RecordBatch::default() };
     assert!(store.record_runs(NO_STEP, batch).await.unwrap().aside.is_empty());
 }
 
-async fn counted(store: &impl Store, scope: Scope) -> Fates {
+async fn counted(store: &impl HistoryWriter, scope: Scope) -> Fates {
     let rows = store.fates(&[Scope::Folder("nothing".into()), scope], STEP, STEP + 1).await.unwrap();
     assert!(rows.len() <= 1 && rows.iter().all(|(place, step, _)| (*place, *step) == (1, STEP)), "{rows:?}");
     rows.first().map_or(Fates::default(), |(.., fates)| *fates)

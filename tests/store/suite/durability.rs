@@ -4,8 +4,8 @@ use std::any::type_name;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
-use chrono_flow::model::{ClusterId, JobId, RunState};
-use chrono_flow::store::{ChangeRecord, JobFilter, RecordBatch, Recorded, RunFilter, RunRecord, Step, Store, StoreError};
+use chrono_flow_model::{ClusterId, JobFilter, JobId, RunFilter, RunState};
+use chrono_flow_store::{ChangeRecord, ClusterBinding, HistoryReader, HistoryWriter, RecordBatch, Recorded, RunRecord, Step, StoreError};
 use uuid::Uuid;
 
 use super::{Harness, LEDGER, NO_STEP, NOON, all_jobs, change, job, open_fresh, record, reopen, run, run_id, spec};
@@ -27,7 +27,7 @@ async fn write_until_killed<H: Harness>(location: &str) {
     }
 }
 
-async fn write_and_tell(store: std::sync::Arc<impl Store>, task: u64) {
+async fn write_and_tell(store: std::sync::Arc<impl HistoryWriter>, task: u64) {
     for number in (task..CHILD_WRITES_MAX).step_by(8) {
         let step = Step { ledger: LEDGER, from: number - task, to: number - task + 8 };
         let what = match task {

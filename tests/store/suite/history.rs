@@ -1,7 +1,7 @@
 //! Promises about history (PROTOCOL F).
 
-use chrono_flow::model::{JobId, Membership, Reason, Run, RunId, RunState, Stream, Trigger, UnixMs};
-use chrono_flow::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, Store};
+use chrono_flow_model::{JobId, Membership, Reason, Run, RunCursor, RunFilter, RunId, RunState, Stream, Trigger, UnixMs};
+use chrono_flow_store::{HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Recorded, RunRecord, Step};
 use uuid::Uuid;
 
 use super::{Dice, Harness, LEDGER, NO_STEP, NOON, open_fresh, part, record, reopen, run, run_id};

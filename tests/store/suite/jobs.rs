@@ -1,7 +1,7 @@
 //! Promises about lists of jobs, imports and revisions.
 
-use chrono_flow::model::{CatchUp, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Retry, SpecText, UnixMs};
-use chrono_flow::store::{JobFilter, Store};
+use chrono_flow_model::{CatchUp, JobFilter, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Retry, SpecText, UnixMs};
+use chrono_flow_store::{HistoryReader, HistoryWriter};
 
 use super::{Harness, LEDGER, all_jobs, change, deletion, job, open_fresh, reopen, spec};
 

@@ -1,7 +1,7 @@
 //! Promises about claims and positions (PROTOCOL F1, F2, F6).
 
-use chrono_flow::model::{JobId, RunState};
-use chrono_flow::store::{ChangeRecord, JobFilter, RecordBatch, Recorded, RunRecord, Standing, Step, Store, StoreError};
+use chrono_flow_model::{JobFilter, JobId, RunState};
+use chrono_flow_store::{ChangeRecord, Claim, HistoryReader, HistoryWriter, RecordBatch, Recorded, RunRecord, Step, StoreError};
 
 use super::{Harness, LEDGER, NOON, all_jobs, job, open_fresh, reopen, run, run_id, spec};
 
@@ -19,7 +19,7 @@ fn lost_after(index: u64) -> Recorded {
 }
 
 /// The ledger and the index that a page of jobs covers.
-async fn covered(store: &impl Store) -> (u64, u64) {
+async fn covered(store: &impl HistoryWriter) -> (u64, u64) {
     let page = store.jobs(&JobFilter::default(), None, 1).await.unwrap();
     (page.ledger, page.up_to)
 }
@@ -27,14 +27,14 @@ async fn covered(store: &impl Store) -> (u64, u64) {
 pub async fn an_older_ledger_cannot_write<H: Harness>() {
     let harness = H::fresh();
     let store = harness.open().await;
-    assert_eq!(store.claim(5).await, Ok(Standing { newest_job: 0 }));
+    assert_eq!(store.claim(5).await, Ok(Claim { newest_job: 0 }));
     let step = |ledger, from, to| Step { ledger, from, to };
     store.record_changes(step(5, 0, 3), change(3)).await.unwrap();
     store.record_runs(step(5, 0, 4), runs(4..5)).await.unwrap();
-    assert_eq!(store.claim(5).await, Ok(Standing { newest_job: 3 }), "the same claim again");
+    assert_eq!(store.claim(5).await, Ok(Claim { newest_job: 3 }), "the same claim again");
     assert_eq!(covered(&*store).await, (5, 3), "changes nothing");
 
-    assert_eq!(store.claim(7).await, Ok(Standing { newest_job: 3 }));
+    assert_eq!(store.claim(7).await, Ok(Claim { newest_job: 3 }));
     assert_eq!(covered(&*store).await, (7, 0));
     let store = reopen(&harness, store).await;
     let refused = StoreError::ClaimedBy(7);

@@ -1,4 +1,4 @@
-//! The conformance suite: one function for each promise of `chrono_flow::store`. A `Harness` creates the database. `promises!` turns the
+//! The conformance suite: one function for each promise of the crate `store`. A `Harness` creates the database. `promises!` turns the
 //! promises into tests.
 
 pub mod audit;
@@ -18,15 +18,15 @@ pub mod timers;
 use std::future::Future;
 use std::sync::Arc;
 
-use chrono_flow::model::{
-    JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, SpecText, Stream, Trigger, UnixMs, WorkerId,
+use chrono_flow_model::{
+    JobFilter, JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, SpecText, Stream, Trigger, UnixMs, WorkerId,
 };
-use chrono_flow::store::{ChangeRecord, JobFilter, OutputRecord, RecordBatch, Recorded, RunRecord, Step, Store};
+use chrono_flow_store::{ChangeRecord, HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Recorded, RunRecord, Step};
 use uuid::Uuid;
 
 /// A separate database for a test.
 pub trait Harness: Sized + Send + Sync + 'static {
-    type Store: Store;
+    type Store: HistoryWriter;
     /// An empty store.
     fn fresh() -> Self;
     /// The database at this location, which another process has created.
@@ -162,12 +162,12 @@ pub fn deletion(id: i64, revision: Revision) -> JobRecord {
 }
 
 /// Records changes at one index. None may be set aside.
-pub async fn change(store: &impl Store, ledger_index: u64, jobs: &[JobRecord]) {
+pub async fn change(store: &impl HistoryWriter, ledger_index: u64, jobs: &[JobRecord]) {
     let changes = jobs.iter().map(|job| ChangeRecord { ledger_index, job: job.clone() }).collect();
     assert_eq!(store.record_changes(NO_STEP, changes).await, Ok(Recorded::default()));
 }
 
-pub async fn all_jobs(store: &impl Store) -> Vec<JobRecord> {
+pub async fn all_jobs(store: &impl HistoryWriter) -> Vec<JobRecord> {
     store.jobs(&JobFilter::default(), None, 10_000).await.unwrap().jobs
 }
 
@@ -215,7 +215,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
 }
 
 /// Records runs at one index. None may be set aside.
-pub async fn record(store: &impl Store, ledger_index: u64, runs: &[Run]) {
+pub async fn record(store: &impl HistoryWriter, ledger_index: u64, runs: &[Run]) {
     let runs = runs.iter().map(|run| RunRecord::new(ledger_index, run.clone())).collect();
     assert_eq!(store.record_runs(NO_STEP, RecordBatch { runs, ..RecordBatch::default() }).await, Ok(Recorded::default()));
 }
@@ -225,7 +225,7 @@ pub fn part(offset: u64, stream: Stream, bytes: &[u8]) -> OutputPart {
 }
 
 /// Records one page of output.
-pub async fn record_page(store: &impl Store, run: RunId, parts: Vec<OutputPart>) {
+pub async fn record_page(store: &impl HistoryWriter, run: RunId, parts: Vec<OutputPart>) {
     let page = OutputRecord { run, offset: parts[0].offset, parts };
     assert_eq!(store.record_runs(NO_STEP, RecordBatch { output: vec![page], ..RecordBatch::default() }).await, Ok(Recorded::default()));
 }

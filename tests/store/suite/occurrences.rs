@@ -1,7 +1,7 @@
 //! Promises about the reads that collect the runs of occurrences.
 
-use chrono_flow::model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, UnixMs};
-use chrono_flow::store::Store;
+use chrono_flow_model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_store::HistoryReader;
 
 use super::{Harness, NOON, open_fresh, record, run, run_id};
 

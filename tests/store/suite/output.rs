@@ -1,13 +1,13 @@
 //! Promises about output.
 
-use chrono_flow::model::output::render;
-use chrono_flow::model::{OutputPart, RunId, Stream};
-use chrono_flow::store::Store;
+use chrono_flow_model::runs::output::render;
+use chrono_flow_model::{OutputPart, RunId, Stream};
+use chrono_flow_store::{HistoryReader, HistoryWriter};
 
 use super::{Harness, open_fresh, part, record_page, reopen, run_id};
 
 /// Reads all output of a run from `offset` on, `bytes_max` at a time.
-async fn read_all(store: &impl Store, run: RunId, mut offset: u64, bytes_max: u32) -> Vec<OutputPart> {
+async fn read_all(store: &impl HistoryWriter, run: RunId, mut offset: u64, bytes_max: u32) -> Vec<OutputPart> {
     let mut parts: Vec<OutputPart> = Vec::new();
     loop {
         let piece = store.output(run, offset, bytes_max).await.unwrap();

@@ -1,16 +1,15 @@
 //! Promises about the deletion of old history.
 
-use chrono_flow::model::limits::DAY_MS;
-use chrono_flow::model::{JobId, RunId, RunState, Stream};
-use chrono_flow::store::{RecordBatch, Retention, RunFilter, RunRecord, Store};
-use chrono_flow_store::{HistoryWriter, Spared};
+use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::{JobId, RunFilter, RunId, RunState, Stream};
+use chrono_flow_store::{HistoryReader, HistoryWriter, RecordBatch, Retention, RunRecord, Spared};
 
 use super::{Harness, NO_STEP, NOON, all_jobs, change, deletion, job, open_fresh, part, record, record_page, reopen, run, run_id, spec};
 
 const KEEP_ALL: Retention = Retention { older_than: None, runs_max: None, batch_max: 100 };
 
 /// Runs 0 to `count`, one for each millisecond, with all states and with output.
-async fn fill(store: &impl Store, count: u64) {
+async fn fill(store: &impl HistoryWriter, count: u64) {
     let state = |number: u64| RunState::ALL[number as usize % 10];
     let runs: Vec<_> = (0..count).map(|number| run(number, JobId(1), NOON + number as i64, state(number))).collect();
     record(store, 1, &runs).await;
@@ -21,7 +20,7 @@ async fn fill(store: &impl Store, count: u64) {
 }
 
 /// The remaining runs among the first `of`, oldest first. They must have their output, and the others must not.
-async fn left(store: &impl Store, of: u64) -> Vec<u64> {
+async fn left(store: &impl HistoryWriter, of: u64) -> Vec<u64> {
     let rows = store.runs(&RunFilter::default(), None, 1_000).await.unwrap();
     let mut left = Vec::new();
     for number in 0..of {
@@ -92,16 +91,13 @@ pub async fn the_number_of_runs_stays_exact<H: Harness>() {
     assert_eq!(left(&*store, 10).await, (1..10).collect::<Vec<_>>());
 }
 
-pub async fn each_job_keeps_its_last_occurrences_whatever_their_age<H: Harness>()
-where
-    H::Store: HistoryWriter,
-{
+pub async fn each_job_keeps_its_last_occurrences_whatever_their_age<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
     change(&*store, 1, &[job(1, 1, &spec("rare")), job(2, 1, &spec("busy"))]).await;
     // Runs 0 to 4 are of a rare job, and 5 is a retry of 4. Runs 6 to 11 are of a busy one, and 12 is of a job that is gone.
     let of_day = |number: u64, job: i64, day: i64| run(number, JobId(job), NOON + day * DAY_MS, RunState::Succeeded);
     let mut runs = Vec::from_iter((0..5).map(|number| of_day(number, 1, number as i64)));
-    runs.push(chrono_flow::model::Run { attempt: 2, ..of_day(5, 1, 4) });
+    runs.push(chrono_flow_model::Run { attempt: 2, ..of_day(5, 1, 4) });
     runs.extend([3, 4, 40, 41, 42, 43].into_iter().zip(6..).map(|(day, number)| of_day(number, 2, day)));
     runs.push(of_day(12, 3, 2));
     record(&*store, 1, &runs).await;
@@ -131,15 +127,12 @@ where
     assert_eq!(store.history_size().await.unwrap().runs, 4);
 }
 
-pub async fn the_oldest_output_is_deleted_and_its_runs_say_so<H: Harness>()
-where
-    H::Store: HistoryWriter,
-{
+pub async fn the_oldest_output_is_deleted_and_its_runs_say_so<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
     let ids = Vec::from_iter((0..10).map(|number| RunId::at(NOON + number * 1_000, 7)));
     for (number, id) in (0..).zip(&ids) {
         let run = run(0, JobId(1), NOON + number * 1_000, RunState::Succeeded);
-        record(&*store, 1, &[chrono_flow::model::Run { id: *id, output_bytes: 10_000, ..run }]).await;
+        record(&*store, 1, &[chrono_flow_model::Run { id: *id, output_bytes: 10_000, ..run }]).await;
         let noise = Vec::from_iter((0..625).flat_map(|_| uuid::Uuid::new_v4().into_bytes()));
         record_page(&*store, *id, vec![part(0, Stream::Stdout, &noise)]).await;
     }

@@ -1,7 +1,7 @@
 //! Promises about the rows of settings (PROTOCOL F8), and the mark of a restore (A6).
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::store::{RestoreMark, SettingRow, SettingsChange, Store, StoreError};
+use chrono_flow_model::UnixMs;
+use chrono_flow_store::{HistoryWriter, RestoreMark, SettingRow, SettingsChange, StoreError};
 
 use super::{Harness, open_fresh};
 

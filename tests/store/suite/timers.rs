@@ -29,7 +29,7 @@ async fn stored(store: &Arc<impl HistoryWriter>) -> Vec<Timer> {
     store.timers_to_import(0, 10).await.unwrap().into_iter().map(|(_, timer)| timer.unwrap()).collect()
 }
 
-pub async fn a_late_batch_brings_back_no_timer<H: Harness<Store: HistoryWriter>>() {
+pub async fn a_late_batch_brings_back_no_timer<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     assert_eq!(write(&store, 0, 5, batch(&[1, 2, 3], &[])).await, Done);
     // The next leader begins at the same position, and the first one's batch arrives once more.
@@ -37,7 +37,7 @@ pub async fn a_late_batch_brings_back_no_timer<H: Harness<Store: HistoryWriter>>
     assert_eq!(write(&store, 0, 5, batch(&[1, 2, 3], &[])).await, Done);
     assert_eq!(stored(&store).await, [1, 3, 4].map(timer));
 
-    HistoryWriter::claim(&*store, LEDGER + 1).await.unwrap();
+    store.claim(LEDGER + 1).await.unwrap();
     let refused = store.record_timers(Step { ledger: LEDGER, from: 8, to: 9 }, batch(&[], &[3])).await;
     assert_eq!(refused, Err(StoreError::ClaimedBy(LEDGER + 1)));
     assert_eq!(store.record_timers(Step { ledger: LEDGER + 1, from: 0, to: 2 }, batch(&[], &[1])).await, Ok(Done));
@@ -46,7 +46,7 @@ pub async fn a_late_batch_brings_back_no_timer<H: Harness<Store: HistoryWriter>>
     assert_eq!(store.timers_to_import(3, 9).await, Ok(vec![(4, Some(timer(4)))]));
 }
 
-pub async fn lost_timers_are_noticed_and_written_anew<H: Harness<Store: HistoryWriter>>() {
+pub async fn lost_timers_are_noticed_and_written_anew<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
     write(&store, 0, 5, batch(&[1, 2], &[])).await;
     assert_eq!(write(&store, 7, 9, batch(&[9], &[1])).await, Lost);
@@ -59,7 +59,7 @@ pub async fn lost_timers_are_noticed_and_written_anew<H: Harness<Store: HistoryW
     assert_eq!(stored(&store).await, [2, 3].map(timer));
 }
 
-pub async fn the_timers_of_a_deleted_job_go_in_parts<H: Harness<Store: HistoryWriter>>() {
+pub async fn the_timers_of_a_deleted_job_go_in_parts<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     let many = "WITH RECURSIVE counted (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM counted WHERE n < 100005)
                 INSERT INTO timers SELECT n, 2, 0, 1, 1, 'timer', 'k', '', NULL FROM counted";
@@ -73,7 +73,7 @@ fn keyed(number: u64, job: i64, key: &str, state: RunState) -> Run {
     Run { trigger: Trigger::Timer, key: Some(key.into()), parameters: timer(2).parameters, ..run(number, JobId(job), NOON, state) }
 }
 
-pub async fn runs_are_found_by_their_keys<H: Harness<Store: HistoryWriter>>() {
+pub async fn runs_are_found_by_their_keys<H: Harness>() {
     let (_harness, own) = open_fresh::<H>().await;
     let store: &dyn HistoryWriter = &*own;
     record(&*own, 1, &[run(9, JobId(1), NOON, RunState::Failed)]).await;
@@ -101,7 +101,7 @@ pub async fn runs_are_found_by_their_keys<H: Harness<Store: HistoryWriter>>() {
     assert_eq!(store.run(done.id).await, Ok(Some(done)));
 }
 
-pub async fn many_timers_of_one_time_hide_no_fire_and_are_not_spared<H: Harness<Store: HistoryWriter>>() {
+pub async fn many_timers_of_one_time_hide_no_fire_and_are_not_spared<H: Harness>() {
     let (_harness, own) = open_fresh::<H>().await;
     let store: &dyn HistoryWriter = &*own;
     change(&*own, 1, &[job(1, 1, &spec("a"))]).await;

@@ -10,8 +10,7 @@ use async_trait::async_trait;
 use chrono_flow_consensus::{self as consensus, NoPeers, NodeConfig};
 use chrono_flow_driver::{self as driver, EngineConfig, EngineHandle, Machine, SharedLedger};
 use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow_interface::released::Engine;
-use chrono_flow_interface::{EngineError, JobChange, Requester as Asker};
+use chrono_flow_interface::{ClusterApi, EngineError, JobChange, JobsApi, Requester, RunsApi, WorkersApi};
 use chrono_flow_ledger::{Closing, Command, Lane, OpenRun, Reply, Request, encode_entry};
 use chrono_flow_model::runs::ending::sentence;
 use chrono_flow_model::{
@@ -26,9 +25,8 @@ use chrono_flow_rpc::services::wire::{
     Cancel, FRAME_BYTES_MAX, HeldRun, OpenSession, Order, OutputPage, PROTOCOL_VERSION, ReadOutput, Refusal, Report, RevokeAck, RunEvent,
     RunRef, RunReport, Stage, StageAck, StageResult, Worker, WorkerHealth,
 };
-use chrono_flow_store::released::Store;
 use chrono_flow_store::sqlite::SqliteStore;
-use chrono_flow_store::{RecordBatch, Retention, RunFilter, RunRecord, Step};
+use chrono_flow_store::{HistoryReader, HistoryWriter, RecordBatch, Retention, RunFilter, RunRecord, Step};
 use futures::{FutureExt, StreamExt};
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
@@ -154,7 +152,7 @@ impl Controller {
     }
 
     async fn create(&self, spec: JobSpec) -> JobId {
-        self.engine.change(JobChange::Create(spec), Asker::default()).await.unwrap().job.expect("it was made").id
+        self.engine.change(JobChange::Create(spec), Requester::default()).await.unwrap().job.expect("it was made").id
     }
 
     async fn stop(self) {
@@ -280,7 +278,7 @@ async fn runs_after_a_refusal_go_to_a_worker_that_answers() {
     let away = controller.engine.open_session(open("big", "away:1", 10_000, 2)).await.unwrap().session;
     let job = controller.create(spec("by hand", false)).await;
     let trigger = async || {
-        let run = controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await.unwrap().run.id;
+        let run = controller.engine.trigger(job, BTreeMap::new(), Requester::default()).await.unwrap().run.id;
         // If the loop does not know the job yet, the run is assigned by the next entry.
         let assigned = || controller.shared.ledger().open_run(run).and_then(|run| run.assigned.clone());
         until("nobody gets it", || assigned().is_some()).await;
@@ -322,7 +320,7 @@ async fn fires_are_decided_however_many_requests_come() {
         .map(|_| {
             let engine = controller.engine.clone();
             tokio::spawn(async move {
-                while !matches!(engine.trigger(by_hand, BTreeMap::new(), Asker::default()).await, Err(EngineError::NoSuchJob)) {}
+                while !matches!(engine.trigger(by_hand, BTreeMap::new(), Requester::default()).await, Err(EngineError::NoSuchJob)) {}
             })
         })
         .collect();
@@ -343,7 +341,7 @@ async fn manual_runs_are_refused_while_too_many_wait_for_a_worker() {
     controller.node.propose(encode_entry(&commands)).await.unwrap();
     // The loop may not have seen the entry yet.
     let patience = Instant::now() + Duration::from_secs(30);
-    while !matches!(controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await, Err(EngineError::Busy(_))) {
+    while !matches!(controller.engine.trigger(job, BTreeMap::new(), Requester::default()).await, Err(EngineError::Busy(_))) {
         assert!(Instant::now() < patience, "there is no limit");
     }
     controller.stop().await;
