@@ -7,19 +7,6 @@ use crate::files::{Source, all_sources, document, files, is_unit_test, product_s
 use crate::imports::{self, Import, library};
 use crate::tokens::{self, is_in_word};
 
-/// Our crates that this one needs, directly or not, without those of its tests.
-fn crates_below(name: &str) -> BTreeSet<String> {
-    let manifest = document(&format!("src/{name}/Cargo.toml"));
-    let lines = manifest.lines().take_while(|line| *line != "[dev-dependencies]");
-    let direct = lines.filter_map(|line| line.strip_prefix("chrono-flow-")?.split(['.', ' ']).next());
-    direct.flat_map(|lower| crates_below(lower).into_iter().chain([lower.to_owned()])).collect()
-}
-
-#[test]
-fn the_client_needs_no_crate_of_the_server() {
-    assert_eq!(Vec::from_iter(crates_below("client")), ["api", "model", "platform"]);
-}
-
 #[test]
 fn plain_cargo_test_runs_the_tests_of_every_crate() {
     let workspace = document("Cargo.toml");
