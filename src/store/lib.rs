@@ -8,6 +8,7 @@
 //! - `released` has the trait `Store`, for other programs. `unindexed` answers the other queries of runs for them, from plain lists.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
+//!   They read a run by `run_columns`.
 //!
 //! No trait of the interface has a default body, so a database of ours does not compile if it lacks a method.
 //!
@@ -34,6 +35,7 @@ mod position;
 pub mod postgres;
 mod reader;
 pub mod released;
+mod run_columns;
 mod scan;
 pub mod seal;
 mod settings;
@@ -50,6 +52,7 @@ pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, RecordBatch, Recor
 
 pub use binding::ClusterBinding;
 pub use reader::HistoryReader;
+pub use run_columns::with_run_columns;
 pub use scan::{Read, RunSelection, Scan, Scanned, rows_of_page};
 pub use writer::timers::{StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 pub use writer::{HistorySize, HistoryWriter, Pruned, Spared};

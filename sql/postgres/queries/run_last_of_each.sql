@@ -5,10 +5,7 @@ CROSS JOIN LATERAL (
     SELECT newest.*
     FROM unnest($2::text[]) AS wanted (state)
     CROSS JOIN LATERAL (
-        SELECT
-        id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+        SELECT @run_columns
         FROM runs
         WHERE job_id = wanted_job.id AND state = wanted.state AND day <= $3 AND day >= $4 AND scheduled_at < $5 AND backfill_id IS NULL
         ORDER BY day DESC, runs.scheduled_at DESC, runs.attempt DESC, runs.id DESC

@@ -3,10 +3,7 @@
 SELECT listed.*
 FROM unnest($1::text[]) AS wanted (state)
 CROSS JOIN LATERAL (
-    SELECT
-        id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+    SELECT @run_columns
     FROM runs
     WHERE state = wanted.state AND (scheduled_at, attempt, id) < ($2, $8, $3) AND scheduled_at >= $4 AND day <= $6 AND day >= $7
         -- Only with an equality on the day do the instants limit the scan of the index. The planner removes the OR.

@@ -16,10 +16,7 @@ SELECT listed.*
 FROM wanted
 JOIN place ON place.day IN (wanted.day, -2147483648)
 CROSS JOIN LATERAL (
-    SELECT
-        id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key, count(key) OVER (ROWS UNBOUNDED PRECEDING) AS keys
+    SELECT @run_columns, count(key) OVER (ROWS UNBOUNDED PRECEDING) AS keys
     FROM runs
     WHERE job_id = wanted.job_id AND state = place.state AND day = place.day AND scheduled_at = wanted.due
         AND day = ANY($4) AND part IS NULL AND id <> ALL($6)

@@ -1,7 +1,4 @@
 -- The runs of one job in a flow, without parts.
-SELECT
-    id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-    exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-    parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+SELECT @run_columns
 FROM runs
 WHERE flow_id = $1 AND day IN ($3, -2147483648) AND job_id = $2 AND part IS NULL

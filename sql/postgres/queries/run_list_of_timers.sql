@@ -2,10 +2,7 @@
 SELECT listed.*
 FROM unnest($1::text[], $2::bigint[], $3::bigint[], $4::integer[]) AS wanted (key, job_id, due, day)
 CROSS JOIN LATERAL (
-    SELECT
-        id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-        parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+    SELECT @run_columns
     FROM runs
     WHERE key = wanted.key AND job_id = wanted.job_id AND scheduled_at = wanted.due AND day = wanted.day AND day = ANY($5) AND part IS NULL
     OFFSET 0) AS listed

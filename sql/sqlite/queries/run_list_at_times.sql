@@ -1,9 +1,6 @@
 -- The runs of the jobs that ?1 lists under each due time, without parts and without the ids ?3. The inner query reads only indexes.
 -- It needs one search for each state. Most of the states ?2 are rare, so it takes only those that occur from ?4 to ?5.
-SELECT
-    id, job_id, job_name, job_revision, "trigger", retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-    exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-    parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+SELECT @run_columns
 FROM runs
 WHERE part IS NULL AND id IN (
     SELECT listed.id

@@ -1,6 +1,3 @@
-SELECT
-    id, job_id, job_name, job_revision, "trigger", retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-    exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
-    parameters, cpu_ms, memory_peak_bytes, flow, moved_from, backfill_id, key
+SELECT @run_columns
 FROM runs INDEXED BY runs_key
 WHERE key = ?1 AND job_id = ?2 AND scheduled_at = ?3 AND part IS NULL

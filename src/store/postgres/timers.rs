@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tokio_postgres::{Client, Row};
 
 use crate::position::{LOST, signed};
+use crate::run_columns::of_runs;
 use crate::writer::timers::{SWEPT_MAX, decode, encode_parameters};
 use crate::{Result, RunCursor, RunFilter, Step, StoredTimer, TimerBatch, TimerBatchKind, TimersWritten};
 use chrono_flow_model::{JobId, Run, Timer, TimerName, UnixMs};
@@ -75,14 +76,14 @@ pub(super) async fn runs_with_key(
     let since = filter.since.map_or(i64::MIN, |since| since.0);
     let values: Values<'_> =
         &[&escape(key), &first, &last, &filter.state_names(), &scheduled_at.0, &i64::from(attempt), &id.0, &since, &i64::from(limit)];
-    session.alone(sql!("run_list_with_key"), values).await?.iter().map(runs::read).collect()
+    session.alone(of_runs!(sql!("run_list_with_key")), values).await?.iter().map(runs::read).collect()
 }
 
 pub(super) async fn runs_of(session: &Session, timers: &BTreeSet<TimerName>) -> Outcome<Vec<Run>> {
     let (keys, jobs, times, days): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) =
         timers.iter().map(|it| (escape(&it.key), it.job.0, it.due.0, days::bound(it.due))).collect();
     let values: Values<'_> = &[&keys, &jobs, &times, &days, &runs::partitions(&days)];
-    session.alone(sql!("run_list_of_timers"), values).await?.iter().map(runs::read).collect()
+    session.alone(of_runs!(sql!("run_list_of_timers")), values).await?.iter().map(runs::read).collect()
 }
 
 pub(super) async fn unsuccessful(session: &Session, after: &TimerName, limit: u32) -> Outcome<Vec<TimerName>> {

@@ -12,13 +12,14 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::aside::Aside;
-use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
+use crate::codec::{encode_figure, encode_flow, encode_parameters};
 use crate::counts::{Counts, Replaced};
-use crate::position::{signed, unsigned};
+use crate::position::signed;
 use crate::reader::{FLOW_RUNS_MAX, final_states};
+use crate::run_columns::{RunColumn, RunColumns, of_runs};
 use crate::{RecordBatch, Recorded, Result, RunCursor, RunFilter, RunRecord, Step, StoreError};
 use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
-use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, UnixMs};
 
 use super::aside::set_aside;
 use super::error::RowError;
@@ -128,11 +129,12 @@ fn write_run(
 }
 
 pub(super) fn run(connection: &Connection, id: RunId) -> Result<Option<Run>> {
-    connection.prepare_cached(sql!("run_by_id"))?.query([id.0.as_bytes()])?.next()?.map(read).transpose()
+    connection.prepare_cached(of_runs!(sql!("run_by_id")))?.query([id.0.as_bytes()])?.next()?.map(read).transpose()
 }
 
 pub(super) fn of_flow(connection: &Connection, flow: RunId, step: Option<JobId>) -> Result<Vec<Run>> {
-    let (text, value) = step.map_or((sql!("run_list_of_flow"), FLOW_RUNS_MAX.into()), |job| (sql!("run_list_of_step"), job.0));
+    let (text, value) =
+        step.map_or((of_runs!(sql!("run_list_of_flow")), FLOW_RUNS_MAX.into()), |job| (of_runs!(sql!("run_list_of_step")), job.0));
     connection.prepare_cached(text)?.query_and_then(params![flow.0.as_bytes(), value], read)?.collect()
 }
 
@@ -143,8 +145,11 @@ pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known
     let values = params![json!(jobs).to_string(), json!(final_states()).to_string(), json!(known).to_string(), due().min(), due().max()];
     let mut timers: BTreeMap<(i64, i64, String), usize> = BTreeMap::new();
     let read_some = |row: &Row<'_>| {
-        if row.get_ref(29)? != ValueRef::Null {
-            let count = timers.entry((row.get(1)?, row.get(6)?, row.get(8)?)).or_default();
+        if row.get_ref(RunColumn::key as usize)? != ValueRef::Null {
+            let job = row.get(RunColumn::job_id as usize)?;
+            let due = row.get(RunColumn::scheduled_at as usize)?;
+            let state = row.get(RunColumn::state as usize)?;
+            let count = timers.entry((job, due, state)).or_default();
             *count += 1;
             if *count > TIMERS_AT_TIME_MAX {
                 return Ok(None);
@@ -152,15 +157,19 @@ pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known
         }
         read(row).map(Some)
     };
-    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(values, read_some)?.filter_map(Result::transpose).collect()
+    connection
+        .prepare_cached(of_runs!(sql!("run_list_at_times")))?
+        .query_and_then(values, read_some)?
+        .filter_map(Result::transpose)
+        .collect()
 }
 
 pub(super) fn steps_of_flows(connection: &Connection, flows: &[RunId]) -> Result<Vec<Run>> {
-    connection.prepare_cached(sql!("run_list_of_flows"))?.query_and_then([json!(flows).to_string()], read)?.collect()
+    connection.prepare_cached(of_runs!(sql!("run_list_of_flows")))?.query_and_then([json!(flows).to_string()], read)?.collect()
 }
 
 pub(super) fn list(connection: &Connection, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-    let part = if filter.job.is_some() { sql!("run_list_of_job_and_state") } else { sql!("run_list_of_state") };
+    let part = if filter.job.is_some() { of_runs!(sql!("run_list_of_job_and_state")) } else { of_runs!(sql!("run_list_of_state")) };
     list_by(connection, part, filter, after, limit)
 }
 
@@ -194,7 +203,13 @@ pub(super) fn last_of_each(connection: &Connection, jobs: &[JobId], until: Optio
     let mut last = Vec::new();
     for job in jobs {
         filter.job = Some(*job);
-        last.extend(list_by(connection, concat!(sql!("run_list_of_job_and_state"), "AND backfill_id IS NULL"), &filter, None, 1)?);
+        last.extend(list_by(
+            connection,
+            of_runs!(concat!(sql!("run_list_of_job_and_state"), "AND backfill_id IS NULL")),
+            &filter,
+            None,
+            1,
+        )?);
     }
     Ok(last)
 }
@@ -225,51 +240,9 @@ pub(super) fn deleted_up_to(connection: &Connection) -> Result<Option<UnixMs>> {
     Ok(up_to.filter(|up_to| *up_to != i64::MIN).map(UnixMs))
 }
 
-/// Reads a run from the columns of a row. All queries of runs use the same order.
+/// Reads a row that begins with `@run_columns`.
 pub(super) fn read(row: &Row<'_>) -> Result<Run> {
-    let id = RunId(uuid(&row.get::<_, Vec<u8>>(0)?)?);
-    let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
-    let trigger: String = row.get(4)?;
-    let state: String = row.get(8)?;
-    let reason: Option<String> = row.get(9)?;
-    let retry_of: Option<Vec<u8>> = row.get(5)?;
-    let skipped_count: Option<i64> = row.get(20)?;
-    let (parameters, secrets, image_digest) = decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?;
-    Ok(Run {
-        id,
-        job_id: JobId(row.get(1)?),
-        job_name: row.get(2)?,
-        job_revision: unsigned(row.get(3)?)?,
-        trigger: Trigger::from_name(&trigger).ok_or_else(|| bad("trigger"))?,
-        retry_of: retry_of.map(|id| uuid(&id).map(RunId)).transpose()?,
-        scheduled_at: UnixMs(row.get(6)?),
-        attempt: row.get(7)?,
-        state: RunState::from_name(&state).ok_or_else(|| bad("state"))?,
-        reason: reason.map(|name| Reason::from_name(&name).ok_or_else(|| bad("reason"))).transpose()?,
-        worker_id: row.get::<_, Option<String>>(10)?.map(WorkerId),
-        started_at: row.get::<_, Option<i64>>(11)?.map(UnixMs),
-        finished_at: row.get::<_, Option<i64>>(12)?.map(UnixMs),
-        exit_code: row.get(13)?,
-        signal: row.get(14)?,
-        error: row.get(15)?,
-        output_bytes: unsigned(row.get(16)?)?,
-        output_truncated: row.get(17)?,
-        output_missing: row.get(18)?,
-        skipped_from: row.get::<_, Option<i64>>(19)?.map(UnixMs),
-        skipped_count: skipped_count.map(unsigned).transpose()?,
-        decided_at: row.get::<_, Option<i64>>(21)?.map(UnixMs),
-        staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
-        parameters,
-        secrets,
-        image_digest,
-        flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
-        moved_from: row.get::<_, Option<i64>>(27)?.map(UnixMs),
-        backfill_id: row.get::<_, Option<Vec<u8>>>(28)?.map(|id| uuid(&id).map(RunId)).transpose()?,
-        key: row.get(29)?,
-        waits_for: None,
-        cpu_ms: row.get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
-        memory_peak_bytes: row.get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
-    })
+    RunColumns::of_sqlite(row)?.into_run(|bytes| uuid(&bytes), |text| text)
 }
 
 pub(super) fn uuid(bytes: &[u8]) -> Result<Uuid> {
@@ -295,8 +268,8 @@ mod tests {
         let rare = [RunState::Failed, RunState::Lost];
         for states in [&[][..], &rare[..1], &rare] {
             for (text, parameters) in [
-                (merged(sql!("run_list_of_state"), states, NEWEST_FIRST, 4), 5),
-                (merged(sql!("run_list_of_job_and_state"), states, NEWEST_FIRST, 4), 6),
+                (merged(of_runs!(sql!("run_list_of_state")), states, NEWEST_FIRST, 4), 5),
+                (merged(of_runs!(sql!("run_list_of_job_and_state")), states, NEWEST_FIRST, 4), 6),
                 (merged(sql!("run_oldest_of_state"), states, OLDEST_FIRST, 1), 4),
             ] {
                 let plan = plan(&text, parameters);
@@ -310,8 +283,8 @@ mod tests {
     #[test]
     fn the_runs_of_occurrences_are_chosen_by_an_index_alone() {
         for (text, parameters, search) in [
-            (sql!("run_list_at_times"), 5, "COVERING INDEX runs_job_state (job_id=? AND state=? AND scheduled_at=?)"),
-            (sql!("run_list_of_flows"), 1, "COVERING INDEX runs_flow (flow_id=?)"),
+            (of_runs!(sql!("run_list_at_times")), 5, "COVERING INDEX runs_job_state (job_id=? AND state=? AND scheduled_at=?)"),
+            (of_runs!(sql!("run_list_of_flows")), 1, "COVERING INDEX runs_flow (flow_id=?)"),
         ] {
             let plan = plan(text, parameters).join("\n");
             assert!(plan.contains(search) && plan.contains("SEARCH runs USING PRIMARY KEY (id=?)"), "{plan}");
@@ -328,7 +301,7 @@ mod tests {
                 let after = RunCursor { scheduled_at: UnixMs(i64::from(limit)), attempt: 1, id: RunId(Uuid::nil()) };
                 list(&connection, &filter, Some(after), limit).unwrap();
             }
-            let text = merged(sql!("run_list_of_state"), &[], NEWEST_FIRST, 4);
+            let text = merged(of_runs!(sql!("run_list_of_state")), &[], NEWEST_FIRST, 4);
             let statement = connection.prepare_cached(&text).unwrap();
             assert_eq!(statement.get_status(rusqlite::StatementStatus::Run), 5, "the same statement");
             assert_eq!(statement.get_status(rusqlite::StatementStatus::RePrepare), 0);

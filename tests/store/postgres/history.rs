@@ -1,7 +1,7 @@
 //! Tests of daily partitions, and of texts that PostgreSQL can't store.
 
 use chrono_flow_model::{JobFilter, JobId, JobRecord, JobSpec, Run, RunFilter, RunId, RunState, Stream, UnixMs, WorkerId};
-use chrono_flow_store::{HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Retention, RunRecord};
+use chrono_flow_store::{HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Retention, RunRecord, with_run_columns};
 
 use super::OnPostgres;
 use crate::suite::{NO_STEP, NOON, all_jobs, change, job, open_fresh, part, record, record_page, reopen, run, run_id};
@@ -134,7 +134,7 @@ async fn a_list_reads_only_its_part_of_the_runs_of_backfills() {
     let raw = harness.raw().await;
     for (name, job) in [("run_list", ""), ("run_list_of_job", ", 1")] {
         let text = std::fs::read_to_string(format!("{}/sql/postgres/queries/{name}.sql", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        raw.batch_execute(&format!("ANALYZE runs; PREPARE {name} AS {text}")).await.unwrap();
+        raw.batch_execute(&format!("ANALYZE runs; PREPARE {name} AS {}", with_run_columns(&text))).await.unwrap();
         for (until, since) in [(9_999, 4_998), (3, 0)] {
             let values = format!("'{{succeeded}}', {until}, '{}', {since}, 10, {day}, {day}, 1{job}", run_id(1).0, day = i32::MIN);
             let rows = raw.query(&format!("EXPLAIN (ANALYZE, BUFFERS) EXECUTE {name}({values})"), &[]).await.unwrap();
@@ -168,7 +168,7 @@ async fn run_lists_need_no_table_scan_and_no_sort() {
         (include_str!("../../../sql/postgres/queries/run_last_of_each.sql"), "'{1,2}', '{failed,lost}', 99999, 0, 9e15"),
     ] {
         raw.batch_execute("DEALLOCATE ALL").await.unwrap();
-        raw.batch_execute(&format!("PREPARE list AS {text}")).await.unwrap();
+        raw.batch_execute(&format!("PREPARE list AS {}", with_run_columns(text))).await.unwrap();
         let rows = raw.query(&format!("EXPLAIN (ANALYZE, COSTS off, TIMING off) EXECUTE list({values})"), &[]).await.unwrap();
         let plan: Vec<String> = rows.iter().map(|row| row.get(0)).collect();
         let shown = plan.join("\n");

@@ -11,13 +11,14 @@ use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 
 use crate::aside::Aside;
-use crate::codec::{decode_flow, decode_parameters, encode_page};
+use crate::codec::encode_page;
 use crate::counts::{Counts, Replaced};
-use crate::position::{signed, unsigned};
+use crate::position::signed;
 use crate::reader::{FLOW_RUNS_MAX, final_states};
-use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
+use crate::run_columns::{RunColumns, of_runs};
+use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step};
 use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
-use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{JobId, Run, RunId, RunState, Trigger, UnixMs};
 
 use super::claim::Lane;
 use super::connection::connect::Session;
@@ -197,16 +198,17 @@ async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]
 pub(super) async fn run(session: &Session, id: RunId) -> Outcome<Option<Run>> {
     let day = days::of_output(id);
     if day != UNDATED {
-        let rows = session.alone(sql!("run_by_id_and_day"), &[&id.0, &day]).await?;
+        let rows = session.alone(of_runs!(sql!("run_by_id_and_day")), &[&id.0, &day]).await?;
         if let Some(row) = rows.first() {
             return read(row).map(Some);
         }
     }
-    session.alone(sql!("run_by_id"), &[&id.0]).await?.first().map(read).transpose()
+    session.alone(of_runs!(sql!("run_by_id")), &[&id.0]).await?.first().map(read).transpose()
 }
 
 pub(super) async fn of_flow(session: &Session, flow: RunId, due: UnixMs, step: Option<JobId>) -> Outcome<Vec<Run>> {
-    let (text, value) = step.map_or((sql!("run_list_of_flow"), FLOW_RUNS_MAX.into()), |job| (sql!("run_list_of_step"), job.0));
+    let (text, value) =
+        step.map_or((of_runs!(sql!("run_list_of_flow")), FLOW_RUNS_MAX.into()), |job| (of_runs!(sql!("run_list_of_step")), job.0));
     session.alone(text, &[&flow.0, &value, &days::bound(due)]).await?.iter().map(read).collect()
 }
 
@@ -215,7 +217,7 @@ pub(super) async fn at_times(session: &Session, times: &[(JobId, UnixMs)], known
     let days = Vec::from_iter(times.iter().map(|(_, due)| days::bound(*due)));
     let known = Vec::from_iter(known.iter().map(|run| run.0));
     let values: Values<'_> = &[&jobs, &due, &days, &partitions(&days), &final_states(), &known, &(TIMERS_AT_TIME_MAX as i64)];
-    session.alone(sql!("run_list_at_times"), values).await?.iter().map(read).collect()
+    session.alone(of_runs!(sql!("run_list_at_times")), values).await?.iter().map(read).collect()
 }
 
 pub(super) async fn steps_of_flows(session: &Session, flows: &[RunId]) -> Outcome<Vec<Run>> {
@@ -227,7 +229,7 @@ pub(super) async fn steps_of_flows(session: &Session, flows: &[RunId]) -> Outcom
 
 async fn steps_of(client: &Client, flows: &[RunId]) -> Outcome<Vec<Run>> {
     let (ids, days): (Vec<Uuid>, Vec<i32>) = flows.iter().map(|flow| (flow.0, days::bound(flow.instant()))).unzip();
-    query(client, sql!("run_list_of_flows"), &[&ids, &days, &partitions(&days)]).await?.iter().map(read).collect()
+    query(client, of_runs!(sql!("run_list_of_flows")), &[&ids, &days, &partitions(&days)]).await?.iter().map(read).collect()
 }
 
 /// The partitions that can have runs for these days, each once.
@@ -253,9 +255,9 @@ pub(super) async fn list(session: &Session, filter: &RunFilter, after: Option<Ru
         let rows = match filter.job {
             Some(job) => {
                 let values: Values<'_> = &[&states, &at, &id, &since.0, &room, &newest, &oldest, &attempt, &job.0];
-                session.alone(sql!("run_list_of_job"), values).await?
+                session.alone(of_runs!(sql!("run_list_of_job")), values).await?
             }
-            None => session.alone(sql!("run_list"), &[&states, &at, &id, &since.0, &room, &newest, &oldest, &attempt]).await?,
+            None => session.alone(of_runs!(sql!("run_list")), &[&states, &at, &id, &since.0, &room, &newest, &oldest, &attempt]).await?,
         };
         for row in &rows {
             runs.push(read(row)?);
@@ -282,7 +284,7 @@ pub(super) async fn last_of_each(session: &Session, jobs: &[JobId], until: UnixM
             break;
         }
         let wanted: Vec<i64> = jobs.iter().copied().collect();
-        for row in &session.alone(sql!("run_last_of_each"), &[&wanted, &launched, &newest, &oldest, &until.0]).await? {
+        for row in &session.alone(of_runs!(sql!("run_last_of_each")), &[&wanted, &launched, &newest, &oldest, &until.0]).await? {
             let run = read(row)?;
             jobs.remove(&run.job_id.0);
             last.push(run);
@@ -297,46 +299,7 @@ pub(super) async fn last_times(session: &Session, jobs: &[JobId], until: UnixMs,
     rows.iter().map(|row| Ok((JobId(row.try_get(0)?), UnixMs(row.try_get(1)?)))).collect()
 }
 
-/// Reads a run from the columns of a row. All queries of runs use the same order.
+/// Reads a row that begins with `@run_columns`.
 pub(super) fn read(row: &Row) -> Outcome<Run> {
-    let id = RunId(row.try_get(0)?);
-    let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
-    let reason: Option<&str> = row.try_get(9)?;
-    let attempt: i64 = row.try_get(7)?;
-    let (parameters, secrets, image_digest) = decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?;
-    Ok(Run {
-        id,
-        job_id: JobId(row.try_get(1)?),
-        job_name: unescape(row.try_get(2)?),
-        job_revision: unsigned(row.try_get(3)?)?,
-        trigger: Trigger::from_name(row.try_get(4)?).ok_or_else(|| bad("trigger"))?,
-        retry_of: row.try_get::<_, Option<Uuid>>(5)?.map(RunId),
-        scheduled_at: UnixMs(row.try_get(6)?),
-        attempt: u32::try_from(attempt).map_err(|_| bad("attempt"))?,
-        state: RunState::from_name(row.try_get(8)?).ok_or_else(|| bad("state"))?,
-        reason: reason.map(|name| Reason::from_name(name).ok_or_else(|| bad("reason"))).transpose()?,
-        worker_id: row.try_get::<_, Option<String>>(10)?.map(|id| WorkerId(unescape(id))),
-        started_at: row.try_get::<_, Option<i64>>(11)?.map(UnixMs),
-        finished_at: row.try_get::<_, Option<i64>>(12)?.map(UnixMs),
-        exit_code: row.try_get(13)?,
-        signal: row.try_get(14)?,
-        error: row.try_get::<_, Option<String>>(15)?.map(unescape),
-        output_bytes: unsigned(row.try_get(16)?)?,
-        output_truncated: row.try_get(17)?,
-        output_missing: row.try_get::<_, Option<String>>(18)?.map(unescape),
-        skipped_from: row.try_get::<_, Option<i64>>(19)?.map(UnixMs),
-        skipped_count: row.try_get::<_, Option<i64>>(20)?.map(unsigned).transpose()?,
-        decided_at: row.try_get::<_, Option<i64>>(21)?.map(UnixMs),
-        staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
-        parameters,
-        secrets,
-        image_digest,
-        flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
-        moved_from: row.try_get::<_, Option<i64>>(27)?.map(UnixMs),
-        backfill_id: row.try_get::<_, Option<Uuid>>(28)?.map(RunId),
-        key: row.try_get::<_, Option<String>>(29)?.map(unescape),
-        waits_for: None,
-        cpu_ms: row.try_get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
-        memory_peak_bytes: row.try_get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
-    })
+    Ok(RunColumns::of_postgres(row)?.into_run(Ok, unescape)?)
 }

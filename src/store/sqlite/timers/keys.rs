@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rusqlite::{Connection, Row, params};
 use serde_json::json;
 
+use crate::run_columns::of_runs;
 use crate::sqlite::runs::read;
 use crate::sqlite::sql::sql;
 use crate::{Result, RunCursor, RunFilter};
@@ -15,11 +16,11 @@ pub fn runs_with_key(connection: &Connection, key: &str, filter: &RunFilter, aft
     let (first, last) = filter.jobs();
     let since = filter.since.map_or(i64::MIN, |since| since.0);
     let values = params![key, first, last, json!(filter.state_names()).to_string(), scheduled_at.0, attempt, id.0.as_bytes(), since, limit];
-    connection.prepare_cached(sql!("run_list_with_key"))?.query_and_then(values, read)?.collect()
+    connection.prepare_cached(of_runs!(sql!("run_list_with_key")))?.query_and_then(values, read)?.collect()
 }
 
 pub fn runs_of(connection: &Connection, timers: &BTreeSet<TimerName>) -> Result<Vec<Run>> {
-    let mut query = connection.prepare_cached(sql!("run_list_of_timer"))?;
+    let mut query = connection.prepare_cached(of_runs!(sql!("run_list_of_timer")))?;
     let mut runs = Vec::new();
     for timer in timers {
         runs.extend(query.query_and_then(params![timer.key, timer.job.0, timer.due.0], read)?);
