@@ -3,7 +3,7 @@
 //! ```text
 //! controllers ◄──► cluster       sessions, orders and reports; on the surrounding runtime
 //!                    │ requests        ▲ status, reports
-//!                  driver        one thread with its own runtime; carries out what the pure table in runs decides
+//!                  main_loop     one thread with its own runtime; carries out what the pure table in runs decides
 //!                    │ executor: prepare, start, stop, release, lease
 //!                    ├─ guardian      a separate process; starts and kills commands and requests
 //!                    └─ containers    a task for each run; calls Docker, Podman or Kubernetes
@@ -36,10 +36,10 @@ pub mod cluster;
 mod config;
 pub mod containers;
 mod datadir;
-mod driver;
 mod executor;
 pub mod http_request;
 mod journal;
+mod main_loop;
 mod open_files;
 mod output;
 mod privileges;
@@ -67,10 +67,10 @@ use cluster::rpc_link::RpcLink;
 use cluster::service::Server;
 use containers::{Containers, Notes};
 use datadir::DataDir;
-use driver::{Driver, Parts};
 use executor::Processes;
 use guardian::{Guardian, Predecessors, Waiting};
 use journal::{Journal, Owner};
+use main_loop::{MainLoop, Parts};
 use output::joblog::JobLog;
 use output::spool::Spool;
 use recover::{OnThisMachine, Past};
@@ -92,10 +92,10 @@ pub const HELD_RUNS_MAX: usize = 100_000;
 pub const DRAIN_MS_DEFAULT: u64 = 30_000;
 /// Maximum size of small outputs in memory. Further ones go to files.
 const INLINE_HELD_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How long a stop waits for the driver. The guardian kills the remaining runs in this time.
+/// How long a stop waits for the main loop. The guardian kills the remaining runs in this time.
 const STOP_WAIT: Duration = Duration::from_secs(15);
 
-/// How long the driver's thread waits for its background tasks.
+/// How long the main loop's thread waits for its background tasks.
 const RUNTIME_WAIT: Duration = Duration::from_secs(5);
 
 /// A running agent. If it is dropped without `stop`, its commands are killed or kept, as after a crash.
@@ -139,7 +139,7 @@ impl Agent {
             config.slots
         );
         let data_dir = DataDir::open(&config.data_dir)?;
-        let (requests, waiting_requests) = mpsc::channel(driver::REQUESTS_QUEUED_MAX);
+        let (requests, waiting_requests) = mpsc::channel(main_loop::REQUESTS_QUEUED_MAX);
         let (status_sender, status) = watch::channel(AgentStatus::default());
         let (fatal_sender, fatal) = watch::channel(None);
         let report_queue = Arc::new(ReportQueue::default());
@@ -186,7 +186,7 @@ impl Agent {
             requests,
             status,
             links,
-            clock: Box::new(driver::timer::now),
+            clock: Box::new(main_loop::wakeup::now),
             grant_wish,
             has_left: false.into(),
             findings: Default::default(),
@@ -253,9 +253,9 @@ impl Agent {
         self.end(AgentRequest::Stop).await;
     }
 
-    /// Sends the driver its last request. Returns whether it has ended in time.
+    /// Sends the main loop its last request. Returns whether it has ended in time.
     async fn end(&self, last: AgentRequest) -> bool {
-        // If the queue stays full, dropping the sender stops the driver a little later.
+        // If the queue stays full, dropping the sender stops the main loop a little later.
         let _ = tokio::time::timeout(Duration::from_secs(1), self.shared.requests.send(last)).await;
         let mut fatal = self.fatal.clone();
         let ended = async { while fatal.changed().await.is_ok() {} };
@@ -299,9 +299,9 @@ impl Life {
     /// Runs on the agent's thread. Sends to `ready` when everything has started, or why it could not.
     fn run(self, ready: oneshot::Sender<Result<()>>) -> Result<()> {
         let (log, log_thread) = JobLog::start().context("can't start the log's thread")?;
-        // The lock is held until the end, because only this driver may use the directory.
+        // The lock is held until the end, because only this main loop may use the directory.
         let (lock, prepared) = self.prepare(log);
-        let (runtime, driver) = match prepared {
+        let (runtime, main_loop) = match prepared {
             Ok(prepared) => prepared,
             Err(error) => {
                 let _ = ready.send(Err(error));
@@ -309,14 +309,14 @@ impl Life {
             }
         };
         let _ = ready.send(Ok(()));
-        let result = runtime.block_on(driver.run());
+        let result = runtime.block_on(main_loop.run());
         runtime.shutdown_timeout(RUNTIME_WAIT); // A task may read a secret from a disk that does not respond.
         drop(lock);
         let _ = log_thread.join();
         result
     }
 
-    fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, Driver)>) {
+    fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, MainLoop)>) {
         let Life { guardian, config, extras, accounts, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
@@ -351,9 +351,10 @@ impl Life {
             let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;
             inherited.retain(|_| !replay.is_of_other_boot); // Files with results are not synced.
             let restored: Vec<_> = inherited.iter().map(|run| past.take_over(run.kept.run, &run.kept.job, &mut runs)).collect();
-            let places: Vec<_> = left.iter().map(|note| past.take_over_container(driver::timer::now(), &note.kept, &mut runs)).collect();
+            let places: Vec<_> =
+                left.iter().map(|note| past.take_over_container(main_loop::wakeup::now(), &note.kept, &mut runs)).collect();
             let mut remains = OnThisMachine { kill: |pid, since| launched.kill_leftover(pid, since), spool: &mut spool };
-            recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, driver::timer::now())?;
+            recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, main_loop::wakeup::now())?;
             if keep_ms > 0 {
                 let kept = Predecessors::register(&data_dir.path).and_then(|fds| launched.keep(keep_ms, fds));
                 kept.with_context(|| format!("can't create a socket in {}, which --keep-runs-s needs", data_dir.path.display()))?;
@@ -361,11 +362,11 @@ impl Life {
             let processes = Processes::new(&config, launched, predecessors, log.clone())?;
             let parts =
                 Parts { accounts, runs, journal, replay, spool, processes, containers, requests, report_queue, status, grant_wish, log };
-            let mut driver = Driver::new(parts)?;
-            left.into_iter().zip(places).for_each(|(note, restored)| driver.take_over_container(note, restored));
-            inherited.into_iter().zip(restored).try_for_each(|(run, restored)| driver.take_over(run, restored))?;
+            let mut main_loop = MainLoop::new(parts)?;
+            left.into_iter().zip(places).for_each(|(note, restored)| main_loop.take_over_container(note, restored));
+            inherited.into_iter().zip(restored).try_for_each(|(run, restored)| main_loop.take_over(run, restored))?;
             drop(entered);
-            Ok((runtime, driver))
+            Ok((runtime, main_loop))
         };
         let prepared = prepare();
         (data_dir, prepared)

@@ -1,7 +1,7 @@
 //! Consensus: a replicated log (raft-rs), and the state machine that it drives.
 //!
 //! ```text
-//!   Handle ──inbox (bounded)──► driver (one thread, clock) ──► node::Core (no thread, no clock) ──► storage (redb, snapshot files)
+//!   Handle ──inbox (bounded)──► thread (with a real clock) ──► node::Core (no thread, no clock) ──► storage (redb, snapshot files)
 //!   peers  ◄──Transport────────────────┘        └──► StateMachine::apply, publish
 //! ```
 //!
@@ -31,7 +31,7 @@
 //! Other modules make the connections (for [`Transport`] and [`Handle::receive`]), lock the data directory, and check at the founding that
 //! all founders are empty.
 //!
-//! - `handle`, `inbox`, `driver`, `node`, `storage` and `transport` are the parts of the picture. `config` has their limits.
+//! - `handle`, `inbox`, `thread`, `node`, `storage` and `transport` are the parts of the picture. `config` has their limits.
 //! - `members` and `status` describe the group. `raft_log` passes on the log lines of raft.
 //! - `peers` connects the controllers.
 //! - `stored` reads the log of a node that is not running. `fuzz` has the entry points for the fuzz targets.
@@ -39,7 +39,6 @@
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 mod config;
-mod driver;
 #[doc(hidden)]
 pub mod fuzz;
 mod handle;
@@ -51,12 +50,12 @@ mod raft_log;
 mod status;
 mod storage;
 mod stored;
+mod thread;
 mod transport;
 
 use std::path::Path;
 
 pub use config::{Limits, NodeConfig};
-pub use driver::{StartError, Stepper, start, start_on};
 pub use handle::Handle;
 pub use members::{MemberChange, MemberRecord, Membership};
 pub use node::{
@@ -65,6 +64,7 @@ pub use node::{
 pub use status::{Member, MemberRole, Role, Status};
 pub use storage::{Directory, Disk, Identity, StorageError};
 pub use stored::{StoredLog, StoredSnapshot};
+pub use thread::{StartError, Stepper, start, start_on};
 pub use transport::{NoPeers, PeerQueues, Queued, Transport};
 
 /// The identity of the directory `data_dir`. `None` if it is empty. Must not be called while the node runs.

@@ -45,13 +45,13 @@ pub struct NotifyQueue {
 #[derive(Clone, Copy)]
 struct Known {
     since_boot_ms: i64,
-    place: Place,
+    progress: Progress,
     rest: Rest,
     is_partly_delivered: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Place {
+enum Progress {
     Waits,
     OnItsWay,
     /// Delivered, but the ledger does not know it yet.
@@ -138,17 +138,19 @@ impl NotifyQueue {
         let mut ahead = BTreeSet::new();
         let (mut ready, mut sending) = (Vec::new(), BTreeMap::<&str, usize>::new());
         for (number, message) in ledger.messages() {
-            let new = Known { since_boot_ms: now.boot_ms, place: Place::Waits, rest: Rest::default(), is_partly_delivered: false };
+            let new = Known { since_boot_ms: now.boot_ms, progress: Progress::Waits, rest: Rest::default(), is_partly_delivered: false };
             let known = self.known.entry(number).or_insert(new);
-            let blocks = matches!(known.place, Place::Waits | Place::OnItsWay) && !known.is_partly_delivered;
+            let blocks = matches!(known.progress, Progress::Waits | Progress::OnItsWay) && !known.is_partly_delivered;
             let is_first = !blocks || ahead.insert((&*message.target, subject(message)));
             let is_old = now.wall.since(message.at) > GIVE_UP_MS && now.boot_ms - known.since_boot_ms > TRIED_MS_MIN;
-            match known.place {
-                Place::OnItsWay => *sending.entry(&message.target).or_default() += 1,
-                Place::Dropped => next.give_up.push(number),
-                Place::Waits if is_first && is_old => next.give_up.push(number),
-                Place::Waits if is_first && known.rest.until_boot_ms <= now.boot_ms => ready.push((known.rest.failures, number, message)),
-                Place::Waits | Place::Arrived => {}
+            match known.progress {
+                Progress::OnItsWay => *sending.entry(&message.target).or_default() += 1,
+                Progress::Dropped => next.give_up.push(number),
+                Progress::Waits if is_first && is_old => next.give_up.push(number),
+                Progress::Waits if is_first && known.rest.until_boot_ms <= now.boot_ms => {
+                    ready.push((known.rest.failures, number, message))
+                }
+                Progress::Waits | Progress::Arrived => {}
             }
         }
         // Messages that have failed by themselves go last, and no team waits for the flood of another.
@@ -168,7 +170,7 @@ impl NotifyQueue {
                 continue;
             }
             *busy += 1;
-            known.place = Place::OnItsWay;
+            known.progress = Progress::OnItsWay;
             next.send.push(number);
         }
         next
@@ -190,10 +192,10 @@ impl NotifyQueue {
     pub fn ended(&mut self, number: u64, message: &Message, outcome: Outcome, now_boot_ms: i64) {
         let Some(known) = self.known.get_mut(&number) else { return };
         self.last_ended.insert(message.target.clone(), now_boot_ms);
-        known.place = match outcome {
-            Outcome::Arrived => Place::Arrived,
-            Outcome::Dropped => Place::Dropped,
-            _ => Place::Waits,
+        known.progress = match outcome {
+            Outcome::Arrived => Progress::Arrived,
+            Outcome::Dropped => Progress::Dropped,
+            _ => Progress::Waits,
         };
         known.is_partly_delivered |= outcome == Outcome::Partly;
         if matches!(outcome, Outcome::Refused | Outcome::Doubtful | Outcome::Partly) {

@@ -26,7 +26,7 @@ const PURPOSE: &[u8] = b"chrono-flow settings 1";
 const NONCE: [u8; 12] = [0; 12];
 
 /// A ledger number and an index.
-pub type Place = (u64, u64);
+pub type LedgerPosition = (u64, u64);
 
 /// The key for sealing, followed by that of the old secret. Without a secret, there is none, and nothing opens.
 #[derive(Default)]
@@ -34,7 +34,7 @@ pub struct Keys(Vec<hmac::Key>);
 
 #[derive(Serialize, Deserialize)]
 struct Seal {
-    place: Place,
+    place: LedgerPosition,
     /// By the ids of their rows.
     names: BTreeMap<String, Name>,
 }
@@ -44,7 +44,7 @@ struct Seal {
 pub struct Opened {
     pub settings: Settings,
     /// The state of the ledger that they come from. None if no seal opens.
-    pub place: Option<Place>,
+    pub place: Option<LedgerPosition>,
     /// The rows that don't count, and the missing ones, such as `token AbCd1234`.
     pub left_out: Vec<String>,
     /// The settings that the seal lists in vain.
@@ -98,7 +98,14 @@ impl Keys {
 
     /// The change that gives the rows `settings`, as the ledger had them at `place`. `origin` is the ledger whose set it has imported.
     /// `salt` must be random. None if the rows are right already, or newer, or if there is no secret.
-    pub fn change(&self, opened: &Opened, settings: &Settings, place: Place, origin: Option<u64>, salt: Uuid) -> Option<SettingsChange> {
+    pub fn change(
+        &self,
+        opened: &Opened,
+        settings: &Settings,
+        place: LedgerPosition,
+        origin: Option<u64>,
+        salt: Uuid,
+    ) -> Option<SettingsChange> {
         let key = self.0.first()?;
         let own = opened.owned.iter().filter(|(ledger, _)| *ledger == place.0 || Some(*ledger) == origin);
         let mut delete: BTreeSet<String> = own.map(|(_, id)| id.clone()).collect();
@@ -166,7 +173,7 @@ mod tests {
     }
 
     /// Returns the number of new rows.
-    fn record(keys: &Keys, rows: &mut Vec<SettingRow>, settings: &Settings, place: Place, origin: Option<u64>) -> usize {
+    fn record(keys: &Keys, rows: &mut Vec<SettingRow>, settings: &Settings, place: LedgerPosition, origin: Option<u64>) -> usize {
         let Some(change) = keys.change(&keys.open(rows), settings, place, origin, Uuid::from_u64_pair(place.0, place.1)) else { return 0 };
         let added = change.add.len();
         change.apply(rows);

@@ -1,6 +1,6 @@
 //! The worker's side of the conversation with the controllers.
 //!
-//! - `service`: receives orders, over the connections of `offers`. `requests`: the messages to the driver.
+//! - `service`: receives orders, over the connections of `offers`. `requests`: the messages to the main loop.
 //! - `session`: keeps the lease. `reports`, `ends`: report runs until the leader acknowledges them. `tasks`: starts both.
 //! - `calls`: the content and the timeouts of calls. `links`: the known controllers. `rpc_link`: the connection to one.
 

@@ -34,7 +34,7 @@ fn is_busy(shared: &AgentContext) -> bool {
     shared.status.borrow().counts.waiting >= BUSY_RUNS
 }
 
-/// The events to report. The driver adds them, and the reporter removes them. It has at most as many entries as the run table.
+/// The events to report. The main loop adds them, and the reporter removes them. It has at most as many entries as the run table.
 #[derive(Default)]
 pub struct ReportQueue {
     state: Mutex<State>,

@@ -1,4 +1,4 @@
-//! Requests to the driver, and their replies.
+//! Requests to the main loop, and their replies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use chrono_flow_rpc::services::wire::{Cancel, HeldRun, Order, OutputPage, ReadOu
 /// Receives the reply to a request.
 pub type Reply<T> = oneshot::Sender<T>;
 
-/// A request to the driver.
+/// A request to the main loop.
 pub enum AgentRequest {
     Stage {
         order: Order<Vec<Stage>>,

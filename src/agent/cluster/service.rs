@@ -1,4 +1,4 @@
-//! The RPC service of the worker. Passes orders to the driver in the order in which they arrived, and returns the replies.
+//! The RPC service of the worker. Passes orders to the main loop in the order in which they arrived, and returns the replies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use super::requests::{AgentRequest, AgentStatus, OutputSource, Reply};
 
 /// Maximum number of concurrent calls on one connection. Each follower of output holds one, so this leaves room beside 256 of them.
 const CALLS_MAX: usize = 512;
-/// Maximum number of reads in the queue of the driver, so that they neither fill it nor delay an order.
+/// Maximum number of reads in the queue of the main loop, so that they neither fill it nor delay an order.
 const READS_QUEUED_MAX: usize = 4;
 /// How long one call may wait for more output.
 const READ_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -79,7 +79,7 @@ async fn serve(io: impl Io, service: WorkerService, called: Arc<Notify>, shutdow
 }
 
 impl WorkerService {
-    /// Sends a request to the driver. If the queue is full, refuses it, because waiting would change the sequence.
+    /// Sends a request to the main loop. If the queue is full, refuses it, because waiting would change the sequence.
     async fn ask<T>(&self, request: impl FnOnce(Reply<Result<T, Refusal>>) -> AgentRequest) -> Result<T, Refusal> {
         let (reply, answer) = oneshot::channel();
         match self.requests.try_send(request(reply)) {

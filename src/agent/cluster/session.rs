@@ -83,19 +83,19 @@ impl AgentContext {
                 return session;
             }
             if self.status.clone().wait_for(|status| status.session.is_some()).await.is_err() {
-                // The driver has ended, and this task ends soon.
+                // The main loop has ended, and this task ends soon.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Returns false if the driver has ended.
+    /// Returns false if the main loop has ended.
     #[doc(hidden)]
     pub async fn request(&self, request: SessionRequest) -> bool {
         self.requests.send(AgentRequest::Session(request)).await.is_ok()
     }
 
-    /// Returns false if the driver has ended.
+    /// Returns false if the main loop has ended.
     pub(crate) async fn acknowledged(&self, runs: Vec<(RunId, u64)>) -> bool {
         runs.is_empty() || self.request(SessionRequest::Acknowledged(runs)).await
     }
@@ -123,7 +123,7 @@ pub async fn run(shared: Arc<AgentContext>) {
     }
 }
 
-/// Opens a session at the leader. Returns false if the driver has ended.
+/// Opens a session at the leader. Returns false if the main loop has ended.
 async fn open(shared: &AgentContext) -> bool {
     let mut backoff = Backoff::default();
     let (mut said, mut attempts) = (String::new(), 0);
@@ -292,7 +292,7 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     }
 }
 
-/// Waits until the worker begins to drain. Never returns if the driver has ended.
+/// Waits until the worker begins to drain. Never returns if the main loop has ended.
 async fn begins_to_drain(shared: Arc<AgentContext>) {
     if shared.status.clone().wait_for(|status| status.is_draining).await.is_err() {
         std::future::pending::<()>().await;

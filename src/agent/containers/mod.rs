@@ -1,4 +1,4 @@
-//! Runs jobs in containers and Pods (PROTOCOL E8, E9). Each run has a task, on a thread beside that of the driver.
+//! Runs jobs in containers and Pods (PROTOCOL E8, E9). Each run has a task, on a thread beside that of the main loop.
 //!
 //! - `tasks`: the executor, which passes orders to the tasks. `shared`: their common state, and the removal of leftovers.
 //! - A `task` goes through `start`, and then follows the pure `course` to the end, while `output` reads the log.

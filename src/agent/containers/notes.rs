@@ -17,12 +17,12 @@ use crate::runs::KeptContainer;
 use chrono_flow_model::containers::Backend;
 
 use super::course::Events;
-use super::plan::Place;
+use super::plan::ContainerAddress;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Note {
     pub backend: Backend,
-    pub place: Place,
+    pub place: ContainerAddress,
     pub kept: KeptContainer,
     pub timeout_s: Option<u32>,
     /// The variables whose values are masked.
@@ -88,18 +88,18 @@ impl Notes {
         tokio::task::spawn_blocking(write).await?
     }
 
-    pub fn remove(&self, place: &Place) {
+    pub fn remove(&self, place: &ContainerAddress) {
         for extension in ["read", "new", "json"] {
             let _ = fs::remove_file(self.path(place, extension));
         }
     }
 
     /// Without it, the next process reads the log from its beginning.
-    pub fn save_position(&self, place: &Place, position: &impl Serialize) {
+    pub fn save_position(&self, place: &ContainerAddress, position: &impl Serialize) {
         let _ = fs::write(self.path(place, "read"), serde_json::to_vec(position).unwrap_or_default());
     }
 
-    pub fn position<T: DeserializeOwned>(&self, place: &Place) -> Option<T> {
+    pub fn position<T: DeserializeOwned>(&self, place: &ContainerAddress) -> Option<T> {
         read_json(&self.path(place, "read")).ok()
     }
 
@@ -112,7 +112,7 @@ impl Notes {
         self.dir.join(format!("pulled/{key}")).exists()
     }
 
-    fn path(&self, place: &Place, extension: &str) -> PathBuf {
+    fn path(&self, place: &ContainerAddress, extension: &str) -> PathBuf {
         self.dir.join(format!("{}.{extension}", place.name))
     }
 }

@@ -41,7 +41,7 @@ pub const FAIL_AFTER_MEMORY_KILL: &str = r#"was_killed() {
 
 /// The address of a container.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub struct Place {
+pub struct ContainerAddress {
     /// Empty outside of Kubernetes.
     pub namespace: String,
     pub name: String,
@@ -62,7 +62,7 @@ pub fn values_path() -> String {
 }
 
 pub struct ContainerPlan {
-    pub place: Place,
+    pub place: ContainerAddress,
     pub owner: String,
     pub launch: Arc<Launch>,
     pub container: Container,

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::runs::Limit;
 use chrono_flow_model::{Stream, UnixMs};
 
-use super::plan::{ContainerPlan, Place};
+use super::plan::{ContainerAddress, ContainerPlan};
 
 /// The timeout of a call that only asks.
 pub const ASK_WAIT: Duration = Duration::from_secs(10);
@@ -132,11 +132,11 @@ pub trait Service: Send + Sync {
     /// A second call may run the command again.
     async fn start(&self, plan: &ContainerPlan) -> Result<(), Fault>;
     /// The state now, and after each change. Never ends.
-    fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State>;
+    fn states<'a>(&'a self, place: &'a ContainerAddress) -> BoxStream<'a, State>;
     /// The log from this Unix time on. Unless it `follows`, it ends with the entries that exist now.
-    async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault>;
+    async fn log(&self, place: &ContainerAddress, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault>;
     /// The time of the first entry in the newest file of the log. Only for a back end that loses entries when it begins a file.
-    async fn newest_log_file_ns(&self, _: &Place) -> Result<Option<i64>, Fault> {
+    async fn newest_log_file_ns(&self, _: &ContainerAddress) -> Result<Option<i64>, Fault> {
         Ok(None)
     }
     /// Whether the daemon may have been restarted after this time, under running containers. It loses some of their output then.
@@ -144,17 +144,17 @@ pub trait Service: Send + Sync {
         Ok(false)
     }
     /// The variables of the container, at least those with secrets.
-    async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault>;
+    async fn variables(&self, place: &ContainerAddress) -> Result<BTreeMap<String, String>, Fault>;
     /// Asks a running container to end. Its log and its exit code stay.
-    async fn stop(&self, place: &Place, is_grace_over: bool) -> Result<(), Fault>;
+    async fn stop(&self, place: &ContainerAddress, is_grace_over: bool) -> Result<(), Fault>;
     /// Keeps a container from starting. Returns whether that is certain now.
-    async fn withdraw(&self, place: &Place) -> Result<bool, Fault>;
+    async fn withdraw(&self, place: &ContainerAddress) -> Result<bool, Fault>;
     /// Stops what still runs beside a container that has ended.
-    async fn stop_sidecars(&self, _: &Place) -> Result<(), Fault> {
+    async fn stop_sidecars(&self, _: &ContainerAddress) -> Result<(), Fault> {
         Ok(())
     }
     /// Removes all that is left of a run. Returns false while it is still being stopped.
-    async fn remove(&self, place: &Place) -> Result<bool, Fault>;
+    async fn remove(&self, place: &ContainerAddress) -> Result<bool, Fault>;
     /// All that has the label of this owner.
-    async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault>;
+    async fn list(&self, owner: &str) -> Result<Vec<ContainerAddress>, Fault>;
 }

@@ -23,7 +23,7 @@ use super::service::{AGAIN, Fault, Service};
 
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
-/// A message of a task to the driver.
+/// A message of a task to the main loop.
 pub enum News {
     Event(ContainerEvent),
     /// Masked output.
@@ -34,7 +34,7 @@ pub enum News {
     },
 }
 
-/// All that the driver has told a task.
+/// All that the main loop has told a task.
 #[derive(Clone, Copy, Default)]
 pub struct Orders {
     pub is_due: bool,

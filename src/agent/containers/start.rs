@@ -18,7 +18,7 @@ use chrono_flow_platform::os::{clock, secrets};
 
 use super::course::{self, Events};
 use super::notes::Note;
-use super::plan::{self, ContainerPlan, Place, Variable};
+use super::plan::{self, ContainerAddress, ContainerPlan, Variable};
 use super::registry::Credentials;
 use super::service::{AGAIN, Fault, Progress};
 use super::shared::{Orders, Shared, Trouble};
@@ -226,7 +226,7 @@ async fn plan(shared: &Arc<Shared>, staged: &Staged) -> Result<(ContainerPlan, N
     sources.extend(login_sources);
 
     let mut plan = ContainerPlan {
-        place: Place { namespace: String::new(), name: plan::name_of(*cluster, launch, *epoch) },
+        place: ContainerAddress { namespace: String::new(), name: plan::name_of(*cluster, launch, *epoch) },
         owner: shared.owner(*cluster),
         launch: launch.clone(),
         may_use_cache: is_vouched_for || shared.notes.has_pull(pull_key),

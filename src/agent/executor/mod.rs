@@ -1,4 +1,4 @@
-//! The ways to execute a run. The run table decides when, and the driver passes its actions to the [`Executor`] of the job.
+//! The ways to execute a run. The run table decides when, and the main loop passes its actions to the [`Executor`] of the job.
 //!
 //! - `order`: the trait. `environment`: the variables of a run.
 //! - `processes`: commands and requests, by the guardian. `crate::containers` has the other executor.

@@ -21,7 +21,7 @@ pub struct Lease {
     pub lease_end_us: i64,
 }
 
-/// No method waits. The driver listens for the results.
+/// No method waits. The main loop listens for the results.
 pub trait Executor {
     /// Does the work that can come before the turn of a run.
     fn prepare(&mut self, _: ClusterId, _: Arc<Launch>, _: Epoch) {}

@@ -42,7 +42,7 @@ pub struct Processes {
 }
 
 impl Processes {
-    /// Must be called in the runtime in which the driver will run.
+    /// Must be called in the runtime in which the main loop will run.
     pub fn new(config: &AgentConfig, launched: Launched, predecessors: Predecessors, log: JobLog) -> Result<Processes> {
         let enforced = launched.enforced();
         let (guardian, notices) = launched.attach().context("can't talk to the guardian")?;

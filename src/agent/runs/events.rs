@@ -259,7 +259,7 @@ pub enum Record {
     Image { run: RunId, digest: String },
 }
 
-/// The actions for the driver, in this order. It first writes all journal records, and then carries out the others.
+/// The actions for the main loop, in this order. It first writes all journal records, and then carries out the others.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Action {
     Journal(Record),

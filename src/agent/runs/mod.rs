@@ -13,7 +13,7 @@
 //! - When the lease lapses, runs that have not started are dropped first. Running ones move to the next session (C1).
 //! - The table has at most `Limits::held_max` runs. Further stages are declined.
 //!
-//! The driver carries out `take_actions` after every call, and writes all journal records first.
+//! The main loop carries out `take_actions` after every call, and writes all journal records first.
 //!
 //! - `events`: the types of events, actions and journal records.
 //! - The table handles `orders` of the leader, its `sessions`, and the `progress` of runs.
@@ -115,7 +115,7 @@ pub struct Runs {
     tokens: BTreeMap<Token, RunId>,
     /// Starts that were given up, but whose processes still hang in the kernel. Each uses a slot.
     given_up: BTreeMap<Token, Arc<Launch>>,
-    timers: BTreeSet<(i64, Token, Timer)>,
+    deadlines: BTreeSet<(i64, Token, Deadline)>,
     /// Acknowledged runs, by the index at which they were closed.
     closed: BTreeSet<(u64, RunId)>,
     tombstones: Tombstones,
@@ -144,7 +144,7 @@ enum Drain {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Timer {
+enum Deadline {
     TimeOut,
     Linger,
     /// The wait for processes that can't be killed is over.
@@ -249,7 +249,7 @@ impl Runs {
             queue: Queue::default(),
             tokens: BTreeMap::new(),
             given_up: BTreeMap::new(),
-            timers: BTreeSet::new(),
+            deadlines: BTreeSet::new(),
             closed: BTreeSet::new(),
             tombstones: Tombstones::default(),
             slots_taken: 0,
@@ -262,7 +262,7 @@ impl Runs {
         }
     }
 
-    /// The actions to carry out, in order. The driver must write all `Journal` records before it does anything else.
+    /// The actions to carry out, in order. The main loop must write all `Journal` records before it does anything else.
     pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }
@@ -272,13 +272,13 @@ impl Runs {
         // Without a free slot or a permit, a start waits for an event, not for a time.
         let may_start = |at: &i64| self.may_start() && now.boot_us.max(*at) < self.permit_end_us;
         let start = self.queue.next_start_us().filter(may_start);
-        let timer = self.timers.first().map(|(at, _, _)| *at);
+        let deadline = self.deadlines.first().map(|(at, _, _)| *at);
         let lease = self.session.map(|_| self.lease_end_us);
         let drain = match self.drain {
             Drain::Until { stop_at_us, .. } => Some(stop_at_us),
             Drain::No | Drain::Stopped { .. } => None,
         };
-        [start, timer, lease, drain].into_iter().flatten().min()
+        [start, deadline, lease, drain].into_iter().flatten().min()
     }
 
     pub fn counts(&self) -> Counts {
@@ -437,8 +437,8 @@ impl Waiting {
         self.launch.working_dir()
     }
 
-    fn place(&self) -> turns::Place {
-        turns::Place {
+    fn place(&self) -> turns::QueuePosition {
+        turns::QueuePosition {
             rank: -i64::from(self.launch.priority()),
             is_shard: self.launch.spec.fan_out.is_some_and(|fan_out| fan_out.shards.is_some()),
             start_at_us: self.start_at_us,

@@ -9,8 +9,8 @@ use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Usage, Values}
 use super::requests::{error_of_death, shares_process};
 use super::slots::SLOT_US;
 use super::{
-    Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs, Slot,
-    SpawnFailure, Timer, Token,
+    Action, Captured, Deadline, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
+    Slot, SpawnFailure, Token,
 };
 
 impl Runs {
@@ -24,9 +24,9 @@ impl Runs {
             Drain::Until { stop_at_us, grace_max_ms } if now.boot_us >= stop_at_us => self.stop_all(grace_max_ms),
             _ => {}
         }
-        while let Some(timer) = self.timers.first().copied().filter(|(at, _, _)| now.boot_us >= *at) {
-            self.timers.remove(&timer);
-            self.timer_due(now, timer.1, timer.2);
+        while let Some(deadline) = self.deadlines.first().copied().filter(|(at, _, _)| now.boot_us >= *at) {
+            self.deadlines.remove(&deadline);
+            self.deadline_due(now, deadline.1, deadline.2);
         }
         self.start_due(now);
         if self.session.is_some() {
@@ -67,16 +67,16 @@ impl Runs {
         }
     }
 
-    fn timer_due(&mut self, now: Now, token: Token, timer: Timer) {
-        match timer {
-            Timer::TimeOut => {
+    fn deadline_due(&mut self, now: Now, token: Token, deadline: Deadline) {
+        match deadline {
+            Deadline::TimeOut => {
                 if let Some(run) = self.tokens.get(&token).copied() {
                     self.stop(run, Ending::TimedOut, u64::MAX);
                 }
             }
-            Timer::Linger => self.actions.push(Action::CloseOutput { token }),
-            Timer::Abandon => self.abandon(now, token),
-            Timer::Slot => self.slot_due(now, token),
+            Deadline::Linger => self.actions.push(Action::CloseOutput { token }),
+            Deadline::Abandon => self.abandon(now, token),
+            Deadline::Slot => self.slot_due(now, token),
         }
     }
 
@@ -106,13 +106,13 @@ impl Runs {
         {
             let due = since.boot_us.saturating_add(i64::from(timeout_s) * 1_000_000);
             live.time_out_at_us = Some(due);
-            self.timers.insert((due, token, Timer::TimeOut));
+            self.deadlines.insert((due, token, Deadline::TimeOut));
         }
     }
 
     pub(super) fn drop_time_out(&mut self, token: Token) {
         if let Some(due) = self.live(token).and_then(|(_, _, live)| live.time_out_at_us.take()) {
-            self.timers.remove(&(due, token, Timer::TimeOut));
+            self.deadlines.remove(&(due, token, Deadline::TimeOut));
         }
     }
 
@@ -253,10 +253,10 @@ impl Runs {
         if live.captured.is_none() {
             let due = now.boot_us.saturating_add(LINGER_US);
             live.linger_until_us = Some(due);
-            self.timers.insert((due, token, Timer::Linger));
+            self.deadlines.insert((due, token, Deadline::Linger));
         }
         match abandon_at_us {
-            Some(due) => _ = self.timers.remove(&(due, token, Timer::Abandon)),
+            Some(due) => _ = self.deadlines.remove(&(due, token, Deadline::Abandon)),
             None => self.free_slot(token),
         }
         self.drop_time_out(token);
@@ -273,7 +273,7 @@ impl Runs {
 
     fn drop_linger(&mut self, token: Token) {
         if let Some(due) = self.live(token).and_then(|(_, _, live)| live.linger_until_us.take()) {
-            self.timers.remove(&(due, token, Timer::Linger));
+            self.deadlines.remove(&(due, token, Deadline::Linger));
         }
     }
 
@@ -434,7 +434,7 @@ impl Runs {
         let why = format!("the worker can't kill {processes}");
         live.remains.unkillable = Some((processes, until_us));
         self.free_slot(token);
-        self.timers.insert((until_us, token, Timer::Abandon));
+        self.deadlines.insert((until_us, token, Deadline::Abandon));
         self.actions.push(Action::ReportStuck { launch, epoch, started_at, why });
         if self.drain != Drain::No {
             self.abandon(now, token);

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Token;
-use super::turns::{self, Place, Team, Turns};
+use super::turns::{self, QueuePosition, Team, Turns};
 use chrono_flow_model::RunId;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
 #[derive(Default)]
 pub(super) struct Queue {
-    places: BTreeSet<Place>,
+    places: BTreeSet<QueuePosition>,
     /// The same runs by folder.
     turns: Turns,
     /// Whether the last start was that of a shard.
@@ -24,16 +24,16 @@ pub(super) struct Queue {
 struct Silent {
     /// The start that is trying the directory. None if the next run should try.
     trial: Option<Token>,
-    aside: BTreeSet<Place>,
+    aside: BTreeSet<QueuePosition>,
 }
 
 impl Queue {
-    pub fn insert(&mut self, place: Place) {
+    pub fn insert(&mut self, place: QueuePosition) {
         self.places.insert(place);
         self.turns.insert(place);
     }
 
-    pub fn remove(&mut self, place: &Place) {
+    pub fn remove(&mut self, place: &QueuePosition) {
         self.turns.remove(place);
         if !self.places.remove(place) {
             self.silent.retain(|_, silent| !silent.aside.remove(place) || silent.is_of_use());
@@ -41,7 +41,7 @@ impl Queue {
     }
 
     /// The run that gets a free slot. `holders` has the folder of each slot that is taken.
-    pub fn next(&mut self, now_us: i64, holders: impl Iterator<Item = Team>) -> Option<Place> {
+    pub fn next(&mut self, now_us: i64, holders: impl Iterator<Item = Team>) -> Option<QueuePosition> {
         let Some(first) = turns::first_due(self.heads(), now_us, self.was_shard) else {
             self.turns.end_contest();
             return None;
@@ -56,7 +56,7 @@ impl Queue {
     }
 
     /// The earliest shard and other run of each priority, in the queue and in each directory that nobody is trying.
-    fn heads(&self) -> impl Iterator<Item = &Place> {
+    fn heads(&self) -> impl Iterator<Item = &QueuePosition> {
         let untried = self.silent.values().filter(|silent| silent.trial.is_none()).map(|silent| &silent.aside);
         untried.chain([&self.places]).flat_map(turns::heads)
     }
@@ -70,7 +70,7 @@ impl Queue {
     }
 
     /// Moves a run aside if another start hangs in its directory. Returns whether it did.
-    pub fn stands_aside(&mut self, place: Place, dir: Option<&str>) -> bool {
+    pub fn stands_aside(&mut self, place: QueuePosition, dir: Option<&str>) -> bool {
         let silent = dir.and_then(|dir| self.silent.get_mut(dir)).filter(|silent| silent.trial.is_some());
         let Some(silent) = silent else { return false };
         self.places.remove(&place);
@@ -80,7 +80,7 @@ impl Queue {
     }
 
     /// Notes that a run in `dir` is starting.
-    pub fn starts(&mut self, place: Place, now_us: i64, token: Token, dir: Option<&str>) {
+    pub fn starts(&mut self, place: QueuePosition, now_us: i64, token: Token, dir: Option<&str>) {
         self.turns.starts(place, now_us);
         self.was_shard = place.is_shard;
         if let Some(silent) = dir.and_then(|dir| self.silent.get_mut(dir)) {

@@ -1,6 +1,6 @@
 //! Frees slots. A request that waits for its server costs little, so it frees its slot early.
 
-use super::{Live, Now, Runs, Slot, Timer, Token};
+use super::{Deadline, Live, Now, Runs, Slot, Token};
 
 /// A request uses a slot for so long. Fast ones thus take turns, and a burst does not open all its connections at once.
 pub(super) const SLOT_US: i64 = 50_000;
@@ -20,7 +20,7 @@ impl Runs {
         }
         if let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| live.is_shared_request && live.has_slot()) {
             live.slot = Slot::Until(due);
-            self.timers.insert((due, token, Timer::Slot));
+            self.deadlines.insert((due, token, Deadline::Slot));
         }
     }
 
@@ -41,7 +41,7 @@ impl Runs {
         match std::mem::replace(&mut live.slot, Slot::Free) {
             Slot::Taken => self.slots_taken -= 1,
             Slot::Until(due) => {
-                self.timers.remove(&(due, token, Timer::Slot));
+                self.deadlines.remove(&(due, token, Deadline::Slot));
                 self.slots_taken -= 1;
             }
             Slot::Spared => self.spared -= 1,

@@ -26,7 +26,7 @@ impl Team {
 /// Runs that are due start by priority, and then by time. But a shard lets one other run of its priority follow, so that a large
 /// fan-out does not hold up other jobs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct QueuePosition {
     /// The negative priority.
     pub rank: i64,
     pub is_shard: bool,
@@ -38,22 +38,24 @@ pub(super) struct Place {
 }
 
 /// The earliest shard and the earliest other run of each priority.
-pub(super) fn heads(places: &BTreeSet<Place>) -> impl Iterator<Item = &Place> {
-    std::iter::successors(places.first(), |head| places.range(Place { start_at_us: i64::MAX, arrival: u64::MAX, ..**head }..).next())
+pub(super) fn heads(places: &BTreeSet<QueuePosition>) -> impl Iterator<Item = &QueuePosition> {
+    std::iter::successors(places.first(), |head| {
+        places.range(QueuePosition { start_at_us: i64::MAX, arrival: u64::MAX, ..**head }..).next()
+    })
 }
 
 /// The first of these runs that is due. `was_shard`: the last start was that of a shard.
-pub(super) fn first_due<'a>(heads: impl Iterator<Item = &'a Place>, now_us: i64, was_shard: bool) -> Option<Place> {
+pub(super) fn first_due<'a>(heads: impl Iterator<Item = &'a QueuePosition>, now_us: i64, was_shard: bool) -> Option<QueuePosition> {
     heads
         .filter(|place| place.start_at_us <= now_us)
-        .min_by_key(|place| Place { is_shard: place.is_shard && was_shard, ..**place })
+        .min_by_key(|place| QueuePosition { is_shard: place.is_shard && was_shard, ..**place })
         .copied()
 }
 
 #[derive(Default)]
 pub(super) struct Turns {
     /// The waiting runs of each folder, and its key in `line`. No entry is empty.
-    waiting: BTreeMap<Team, (u64, BTreeSet<Place>)>,
+    waiting: BTreeMap<Team, (u64, BTreeSet<QueuePosition>)>,
     /// A folder that gets a slot goes to the end.
     line: BTreeMap<u64, Team>,
     last_ticket: u64,
@@ -77,7 +79,7 @@ struct Served {
 }
 
 impl Turns {
-    pub fn insert(&mut self, place: Place) {
+    pub fn insert(&mut self, place: QueuePosition) {
         let (_, places) = self.waiting.entry(place.team).or_insert_with(|| {
             self.last_ticket += 1;
             self.line.insert(self.last_ticket, place.team);
@@ -86,7 +88,7 @@ impl Turns {
         places.insert(place);
     }
 
-    pub fn remove(&mut self, place: &Place) {
+    pub fn remove(&mut self, place: &QueuePosition) {
         let Some((ticket, places)) = self.waiting.get_mut(&place.team) else { return };
         places.remove(place);
         if places.is_empty() {
@@ -101,13 +103,14 @@ impl Turns {
     }
 
     /// The run that gets the free slot. `first` has it by priority and time. `holders` has the folder of each slot that is taken.
-    pub fn choose(&mut self, first: Place, now_us: i64, holders: impl Iterator<Item = Team>) -> Place {
+    pub fn choose(&mut self, first: QueuePosition, now_us: i64, holders: impl Iterator<Item = Team>) -> QueuePosition {
         let mut slots: BTreeMap<Team, u32> = BTreeMap::new();
         holders.for_each(|team| *slots.entry(team).or_default() += 1);
         let others = self.line.values().filter(|team| **team != first.team).filter_map(|team| self.next_of(*team, now_us));
         let rivals = others.take(RIVALS_MAX).map(|place| (place, self.is_starved(place.team, now_us)));
         // Shards have no deadline, so a lower priority keeps them at the least.
-        let shares = |place: &Place| self.contest.have_starved.contains(&place.team) && !(place.is_shard && place.rank > first.rank);
+        let shares =
+            |place: &QueuePosition| self.contest.have_starved.contains(&place.team) && !(place.is_shard && place.rank > first.rank);
         let claims = rivals.filter(|(place, is_starved)| *is_starved || shares(place));
         let own = (self.next_of(first.team, now_us).unwrap_or(first), self.is_starved(first.team, now_us));
         let best = claims.chain([own]).min_by_key(|(place, is_starved)| {
@@ -119,7 +122,7 @@ impl Turns {
         place
     }
 
-    fn next_of(&self, team: Team, now_us: i64) -> Option<Place> {
+    fn next_of(&self, team: Team, now_us: i64) -> Option<QueuePosition> {
         first_due(heads(&self.waiting.get(&team)?.1), now_us, self.contest.served.get(&team).is_some_and(|served| served.was_shard))
     }
 
@@ -129,7 +132,7 @@ impl Turns {
             && self.waiting.get(&team).is_some_and(|(_, places)| heads(places).any(|head| is_long_ago(head.start_at_us)))
     }
 
-    pub fn starts(&mut self, place: Place, now_us: i64) {
+    pub fn starts(&mut self, place: QueuePosition, now_us: i64) {
         if let Some(before) = self.contest.last.replace(place.team).and_then(|team| self.contest.served.get_mut(&team)) {
             before.until_us = now_us;
         }

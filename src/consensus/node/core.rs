@@ -49,7 +49,7 @@ pub(super) enum Settled<O> {
     Change(Token, Result<(), RequestError>),
 }
 
-/// A member of the group. The module's comment says what the driver does.
+/// A member of the group. The module's comment says what its thread does.
 pub struct Core<S: StateMachine, D: Disk> {
     pub(super) config: NodeConfig,
     pub(super) raw: RawNode<Store<D>>,

@@ -1,5 +1,5 @@
 //! A member of the group without a thread, a runtime or a clock. Time, inputs and the random seed come from outside. So a simulation can
-//! drive it in the same way as the thread in `driver`.
+//! drive it in the same way as `crate::thread`.
 //!
 //! - `core`: the state, and one turn. It takes new `requests`, runs the `ready` loop, and `tend` finishes it.
 //! - `proposals` and `reads` wait for their results, each under a `token`. `snapshots`: when to take and to send one.

@@ -1,4 +1,4 @@
-//! The timer queue: the next undecided fire of each enabled job. Every controller keeps it up to date, so a new leader does not have to
+//! The next undecided fire of each enabled job. Every controller keeps it up to date, so a new leader does not have to
 //! build it. Pure.
 //!
 //! A parsed schedule would double the memory of a job, so only frequent jobs keep theirs. `queue` is the data structure, and `parsed`
@@ -26,7 +26,7 @@ const FREQUENT_MAX: usize = 100_000;
 #[derive(Default)]
 pub struct NextFires {
     queue: JobQueue,
-    /// Only jobs whose timers don't depend on a calendar. They are read in the order of their ids, so a hash map would miss the cache.
+    /// Only jobs whose fires don't depend on a calendar. They are read in the order of their ids, so a hash map would miss the cache.
     frequent: BTreeMap<JobId, JobFires>,
     cache: ScheduleCache,
 }
@@ -35,17 +35,19 @@ impl NextFires {
     pub fn new(ledger: &Ledger) -> NextFires {
         let mut cache = ScheduleCache::new(CACHED_MAX);
         let mut queue = JobQueue::default();
-        ledger.jobs_after(JobId(i64::MIN)).for_each(|job| queue.set(job.head().id, timer(job, ledger, &mut cache).map(|(next, _)| next)));
+        ledger
+            .jobs_after(JobId(i64::MIN))
+            .for_each(|job| queue.set(job.head().id, first_undecided(job, ledger, &mut cache).map(|(next, _)| next)));
         NextFires { queue, frequent: BTreeMap::new(), cache }
     }
 
-    /// Updates the timer of a job that was created, changed or deleted.
+    /// Updates the next fire of a job that was created, changed or deleted.
     pub fn refresh(&mut self, ledger: &Ledger, id: JobId) {
         self.frequent.remove(&id);
-        self.queue.set(id, ledger.packed_job(id).and_then(|job| timer(job, ledger, &mut self.cache)).map(|(next, _)| next));
+        self.queue.set(id, ledger.packed_job(id).and_then(|job| first_undecided(job, ledger, &mut self.cache)).map(|(next, _)| next));
     }
 
-    /// Moves the timers behind the watermark to their next fire.
+    /// Moves each job whose fire is behind the watermark to its next one.
     pub fn advance(&mut self, ledger: &Ledger) {
         let is_soon = |next: UnixMs| next.since(ledger.watermark()) <= FREQUENT_MS;
         self.queue.renew_up_to(ledger.watermark(), |id| {
@@ -57,7 +59,7 @@ impl NextFires {
                 return next;
             }
             self.frequent.remove(&id);
-            let (next, fires) = timer(ledger.packed_job(id)?, ledger, &mut self.cache)?;
+            let (next, fires) = first_undecided(ledger.packed_job(id)?, ledger, &mut self.cache)?;
             self.frequent.extend(fires.filter(|_| is_soon(next) && self.frequent.len() < FREQUENT_MAX).map(|fires| (id, fires)));
             Some(next)
         });
@@ -73,7 +75,7 @@ impl NextFires {
         agenda
     }
 
-    /// Keeps the schedules of a decision until their timers advance, which then parses no job again.
+    /// Keeps the schedules of a decision until `advance`, which then parses no job again.
     pub(super) fn keep(&mut self, parsed: Vec<(JobId, JobFires)>) {
         let room = FREQUENT_MAX.saturating_sub(self.frequent.len());
         self.frequent.extend(parsed.into_iter().take(room));
@@ -99,8 +101,8 @@ impl NextFires {
     }
 }
 
-/// The first fire of a job that is not decided yet. Also returns its fires, if they alone give its later timers.
-fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<(UnixMs, Option<JobFires>)> {
+/// The first fire of a job that is not decided yet. Also returns its fires, if they alone give its later ones.
+fn first_undecided(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<(UnixMs, Option<JobFires>)> {
     let head = job.head();
     let has_marks = !ledger.marks(head.id).is_empty();
     let job = (head.is_enabled || has_marks).then(|| job.unpack())?;
@@ -166,14 +168,14 @@ mod tests {
 
     #[test]
     fn a_frequent_job_keeps_its_schedule_only_until_it_changes_or_gets_rare() {
-        let (at, mut ledger, mut timers) = (UnixMs(1_790_000_000_000), Ledger::default(), NextFires::default());
+        let (at, mut ledger, mut next_fires) = (UnixMs(1_790_000_000_000), Ledger::default(), NextFires::default());
         let mut apply = |command: &dyn Fn(&Ledger) -> Command| {
             let mut effects = Vec::new();
             ledger.apply(ledger.applied() + 1, vec![command(&ledger)], &mut effects);
-            effects.contains(&Effect::Job(JobId(1))).then(|| timers.refresh(&ledger, JobId(1)));
-            timers.advance(&ledger);
-            assert_eq!(timers.earliest(), NextFires::new(&ledger).earliest(), "at {}", ledger.watermark());
-            timers.frequent.len()
+            effects.contains(&Effect::Job(JobId(1))).then(|| next_fires.refresh(&ledger, JobId(1)));
+            next_fires.advance(&ledger);
+            assert_eq!(next_fires.earliest(), NextFires::new(&ledger).earliest(), "at {}", ledger.watermark());
+            next_fires.frequent.len()
         };
         let begin = Some(Begin { next_job: 1, watermark: at });
         apply(&|_| Command::Import(Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin }));

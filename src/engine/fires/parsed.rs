@@ -16,10 +16,10 @@ pub struct ParsedJobs(BTreeMap<JobId, Box<Job>>);
 
 impl ParsedJobs {
     /// The current revision of a job.
-    pub fn get(&mut self, ledger: &Ledger, timers: &NextFires, id: JobId) -> Option<Cow<'_, Job>> {
+    pub fn get(&mut self, ledger: &Ledger, next_fires: &NextFires, id: JobId) -> Option<Cow<'_, Job>> {
         if !self.0.contains_key(&id) {
             let packed = ledger.packed_job(id)?;
-            if !timers.frequent.contains_key(&id) || packed.bytes() > JOB_BYTES_MAX {
+            if !next_fires.frequent.contains_key(&id) || packed.bytes() > JOB_BYTES_MAX {
                 return Some(Cow::Owned(packed.unpack()));
             }
             // It is full only if it has jobs that are no longer frequent.

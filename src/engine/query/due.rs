@@ -29,7 +29,7 @@ fn landed(ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<Arc<Move>> {
     ledger.moves().filter(|it| from < it.to && it.to <= to).cloned().collect()
 }
 
-/// Spares `count` the jobs without a fire. It shares nothing with the timers of the decisions.
+/// Spares `count` the jobs without a fire. It shares nothing with the `NextFires` of the decisions.
 #[derive(Default)]
 pub struct DueIndex {
     of: Jobs,

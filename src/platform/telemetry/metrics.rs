@@ -1,4 +1,4 @@
-//! Counters and timers of this process for `/metrics`. The code that does the work calls the functions here. Current values, such as the
+//! Counters and histograms of this process for `/metrics`. The code that does the work calls the functions here. Current values, such as the
 //! length of a queue, are read at each request (`http/api/cluster/metrics.rs`).
 //!
 //! Labels have few values: states, reasons, routes. Only the leader counts runs, so the sum over all controllers is right.
@@ -119,7 +119,7 @@ pub fn start() {
     LazyLock::force(&REQUESTS);
     LazyLock::force(&HOOK_CALLS);
     LazyLock::force(&DATABASE_WRITE);
-    [&START_DELAY, &DURATION, &FLOW_DURATION, &LOG_WRITE, &REQUEST_TIME].into_iter().for_each(|timer| drop(LazyLock::force(timer).clone()));
+    [&START_DELAY, &DURATION, &FLOW_DURATION, &LOG_WRITE, &REQUEST_TIME].into_iter().for_each(|times| drop(LazyLock::force(times).clone()));
 }
 
 /// Counts skipped fires, or one run that has ended.

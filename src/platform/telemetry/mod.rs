@@ -1,6 +1,6 @@
 //! The reports of this process about itself.
 //!
-//! - `logging`: the log, with its `targets`. `metrics`: the counters and timers for `/metrics`.
+//! - `logging`: the log, with its `targets`. `metrics`: the counters and histograms for `/metrics`.
 
 mod logging;
 pub mod metrics;

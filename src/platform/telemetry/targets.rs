@@ -6,15 +6,22 @@ use log::{Log, Metadata, Record};
 
 /// The beginning of a module path after `chrono_flow_`, and of its target after `chrono_flow::`. The first match counts. Any other crate
 /// is the module of its name.
-const PLACES: [(&str, &str); 11] = [
+const TARGETS: &[(&str, &str)] = &[
+    ("agent::containers::kubernetes::connection", "agent::containers::kubernetes::api"),
+    ("agent::main_loop", "agent::driver"),
     ("api::", ""),
     ("platform::", ""),
     ("client::cli", "cli"),
     ("consensus::peers", "peers"),
+    ("consensus::thread", "consensus::driver"),
+    ("driver::hooks::requests", "engine::driver::hooks::api"),
     ("driver::notify", "notify"),
     ("driver", "engine::driver"),
+    ("engine::fires", "engine::timers"),
+    ("engine::timers", "engine::release"),
     ("http::oidc", "oidc"),
     ("http::why", "why"),
+    ("interface", "engine::api"),
     ("model::level", "level"),
     ("model::schedule", "schedule"),
     ("model::testing", "testing"),
@@ -22,7 +29,7 @@ const PLACES: [(&str, &str); 11] = [
 
 fn target_of(module: &str) -> Cow<'_, str> {
     let Some(path) = module.strip_prefix("chrono_flow_") else { return module.into() };
-    let moved = PLACES.iter().find_map(|(inner, public)| Some((*public, path.strip_prefix(inner)?)));
+    let moved = TARGETS.iter().find_map(|(inner, public)| Some((*public, path.strip_prefix(inner)?)));
     let (public, rest) = moved.unwrap_or(("", path));
     ["chrono_flow::", public, rest].concat().into()
 }
@@ -60,6 +67,9 @@ mod tests {
     fn the_filters_of_releases_choose_the_same_lines() {
         for (filter, chosen, other) in [
             ("chrono_flow::agent", "chrono_flow_agent", "chrono_flow_store"),
+            ("chrono_flow::agent::driver", "chrono_flow_agent::main_loop::live", "chrono_flow_agent::runs"),
+            ("chrono_flow::consensus::driver", "chrono_flow_consensus::thread", "chrono_flow_consensus::node"),
+            ("chrono_flow::engine::timers", "chrono_flow_engine::fires", "chrono_flow_engine::timers"),
             ("chrono_flow::engine", "chrono_flow_driver::turns", "chrono_flow_driver::notify::mail"),
             ("chrono_flow::engine::driver::turns", "chrono_flow_driver::turns", "chrono_flow_engine::core"),
             ("chrono_flow::consensus", "chrono_flow_consensus::node", "chrono_flow_consensus::peers::links"),

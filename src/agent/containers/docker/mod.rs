@@ -29,7 +29,7 @@ use chrono_flow_model::{Stream, UnixMs, failpoint};
 use chrono_flow_platform::os::clock;
 
 use super::host;
-use super::plan::{Account, ContainerPlan, OWNER_LABEL, Place};
+use super::plan::{Account, ContainerAddress, ContainerPlan, OWNER_LABEL};
 use super::service::{Entries, Entry, Fault, Progress, Service, State, found};
 use socket::Socket;
 
@@ -68,7 +68,7 @@ impl Docker {
         Ok(())
     }
 
-    async fn delete(&self, place: &Place, force: bool) -> Result<(), Fault> {
+    async fn delete(&self, place: &ContainerAddress, force: bool) -> Result<(), Fault> {
         let api = self.socket.connect().await?.api;
         let options = RemoveContainerOptions { force, v: true, link: false };
         found(self.socket.make(api.remove_container(&place.name, Some(options))).await).map(drop)
@@ -139,11 +139,11 @@ impl Service for Docker {
         }
     }
 
-    fn states<'a>(&'a self, place: &'a Place) -> BoxStream<'a, State> {
+    fn states<'a>(&'a self, place: &'a ContainerAddress) -> BoxStream<'a, State> {
         state::watch(&self.socket, &place.name)
     }
 
-    async fn log(&self, place: &Place, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
+    async fn log(&self, place: &ContainerAddress, since_s: Option<i64>, follows: bool) -> Result<Entries, Fault> {
         let since = since_s.and_then(|since| since.try_into().ok()).unwrap_or(0);
         // When Podman follows, it drops lines after the exit. So it is asked again and again, for the lines that are surely written whole.
         let polls = follows && self.rules.backend == Backend::Podman;
@@ -169,22 +169,22 @@ impl Service for Docker {
         Ok(!matches!(self.socket.ask(earlier.try_next()).await, Ok(Some(_))))
     }
 
-    async fn variables(&self, place: &Place) -> Result<BTreeMap<String, String>, Fault> {
+    async fn variables(&self, place: &ContainerAddress) -> Result<BTreeMap<String, String>, Fault> {
         let container = self.socket.ask(self.socket.connect().await?.api.inspect_container(&place.name, None)).await?;
         let pairs = container.config.and_then(|config| config.env).unwrap_or_default();
         Ok(pairs.iter().filter_map(|pair| pair.split_once('=')).map(|(name, value)| (name.into(), value.into())).collect())
     }
 
-    async fn stop(&self, place: &Place, is_grace_over: bool) -> Result<(), Fault> {
+    async fn stop(&self, place: &ContainerAddress, is_grace_over: bool) -> Result<(), Fault> {
         let options = KillContainerOptions { signal: if is_grace_over { "SIGKILL" } else { "SIGTERM" }.into() };
         self.socket.ask(self.socket.connect().await?.api.kill_container(&place.name, Some(options))).await
     }
 
-    async fn withdraw(&self, place: &Place) -> Result<bool, Fault> {
+    async fn withdraw(&self, place: &ContainerAddress) -> Result<bool, Fault> {
         self.delete(place, false).await.map(|()| true)
     }
 
-    async fn remove(&self, place: &Place) -> Result<bool, Fault> {
+    async fn remove(&self, place: &ContainerAddress) -> Result<bool, Fault> {
         match self.delete(place, true).await {
             Err(Fault::Refused(why)) if state::has_processes(&self.socket, &place.name).await? => {
                 Err(Fault::Busy(format!("can't remove the container {}, which still runs: {why}", place.name)))
@@ -193,11 +193,11 @@ impl Service for Docker {
         }
     }
 
-    async fn list(&self, owner: &str) -> Result<Vec<Place>, Fault> {
+    async fn list(&self, owner: &str) -> Result<Vec<ContainerAddress>, Fault> {
         let filters = [("label".to_owned(), vec![format!("{OWNER_LABEL}={owner}")])];
         let options = ListContainersOptions { all: true, filters: Some(filters.into()), ..Default::default() };
         let all = self.socket.ask(self.socket.connect().await?.api.list_containers(Some(options))).await?;
         let names = all.into_iter().filter_map(|container| container.names?.into_iter().next());
-        Ok(names.map(|name| Place { namespace: String::new(), name: name.trim_start_matches('/').to_owned() }).collect())
+        Ok(names.map(|name| ContainerAddress { namespace: String::new(), name: name.trim_start_matches('/').to_owned() }).collect())
     }
 }

@@ -8,7 +8,7 @@ use futures::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, StreamExt};
 use crate::containers::service::{Entries, Entry, Fault};
 use chrono_flow_model::Stream;
 
-use super::api;
+use super::connection;
 
 /// A longer line comes in pieces.
 const ENTRY_BYTES_MAX: u64 = 64 * 1024;
@@ -51,7 +51,7 @@ impl Log {
 
     async fn piece(&mut self) -> Result<Option<Bytes>, Fault> {
         let mut piece = Vec::new();
-        (&mut self.body).take(ENTRY_BYTES_MAX).read_until(b'\n', &mut piece).await.map_err(|error| api::broken(error.into()))?;
+        (&mut self.body).take(ENTRY_BYTES_MAX).read_until(b'\n', &mut piece).await.map_err(|error| connection::broken(error.into()))?;
         Ok((!piece.is_empty()).then(|| piece.into()))
     }
 }

@@ -8,10 +8,10 @@ use kube::api::{ListParams, WatchEvent, WatchParams};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::containers::plan::Place;
+use crate::containers::plan::ContainerAddress;
 use crate::containers::service::{AGAIN, Fault, State};
 
-use super::api::{self, Api, Changes, objects};
+use super::connection::{self, Changes, Connection, objects};
 use super::status;
 
 /// The server ends each watch after this time. So a silent server is noticed.
@@ -21,8 +21,8 @@ const WATCH_WAIT: Duration = Duration::from_secs(WATCH_S as u64 + 5);
 const EVENTS_EVERY: Duration = Duration::from_secs(2);
 
 struct Watch<'a> {
-    api: &'a Api,
-    place: &'a Place,
+    connection: &'a Connection,
+    place: &'a ContainerAddress,
     /// All changes up to this version are known.
     version: Option<String>,
     /// Null if it was never seen.
@@ -34,15 +34,15 @@ struct Watch<'a> {
     has_failed: bool,
 }
 
-pub fn states<'a>(api: &'a Api, place: &'a Place) -> BoxStream<'a, State> {
+pub fn states<'a>(connection: &'a Connection, place: &'a ContainerAddress) -> BoxStream<'a, State> {
     let watch =
-        Watch { api, place, version: None, pod: Value::Null, is_gone: false, events: Value::Null, changes: None, has_failed: false };
+        Watch { connection, place, version: None, pod: Value::Null, is_gone: false, events: Value::Null, changes: None, has_failed: false };
     futures::stream::unfold(watch, |mut watch| async move { Some((watch.next().await, watch)) }).boxed()
 }
 
-pub async fn events(api: &Api, place: &Place) -> Result<Value, Fault> {
+pub async fn events(connection: &Connection, place: &ContainerAddress) -> Result<Value, Fault> {
     let of_pod = ListParams::default().fields(&format!("involvedObject.name={}", place.name));
-    api.ask(objects(&place.namespace, "events").list(&of_pod)).await
+    connection.ask(objects(&place.namespace, "events").list(&of_pod)).await
 }
 
 impl Watch<'_> {
@@ -64,25 +64,25 @@ impl Watch<'_> {
         let pods = objects(&self.place.namespace, "pods");
         let by_name = format!("metadata.name={}", self.place.name);
         let Some(version) = &self.version else {
-            let list = self.api.ask(pods.list(&ListParams::default().fields(&by_name))).await?;
+            let list = self.connection.ask(pods.list(&ListParams::default().fields(&by_name))).await?;
             self.take_list(&list);
             // After a restart, the time for the start may be over at once, and only an event may have the reason.
             if matches!(self.state(), State::Pending(_)) {
-                self.events = events(self.api, self.place).await.unwrap_or_default();
+                self.events = events(self.connection, self.place).await.unwrap_or_default();
             }
             return Ok(());
         };
         let is_pending = matches!(self.state(), State::Pending(_));
         let Some((changes, began)) = &mut self.changes else {
             let call = pods.watch(&WatchParams::default().fields(&by_name).timeout(WATCH_S), version);
-            self.changes = Some((self.api.watch(call).await?, Instant::now()));
+            self.changes = Some((self.connection.watch(call).await?, Instant::now()));
             // After a failure, the known state may be old. The missed changes come at once.
             return if self.has_failed { self.catch_up().await } else { Ok(()) };
         };
-        let next = api::within(WATCH_WAIT.saturating_sub(began.elapsed()), changes.try_next());
+        let next = connection::within(WATCH_WAIT.saturating_sub(began.elapsed()), changes.try_next());
         tokio::select! {
             change = next => self.take(change?)?,
-            () = sleep(EVENTS_EVERY), if is_pending => self.events = events(self.api, self.place).await.unwrap_or_default(),
+            () = sleep(EVENTS_EVERY), if is_pending => self.events = events(self.connection, self.place).await.unwrap_or_default(),
         }
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Watch<'_> {
             None => self.changes = None,
             // The version is too old or too new for the server. Without one, the next step lists the Pod anew.
             Some(WatchEvent::Error(status)) if matches!(status.code, 410 | 504) => (self.version, self.changes) = (None, None),
-            Some(WatchEvent::Error(status)) => return Err(api::refusal(&status)),
+            Some(WatchEvent::Error(status)) => return Err(connection::refusal(&status)),
             Some(WatchEvent::Bookmark(mark)) => self.version = Some(mark.metadata.resource_version),
             Some(WatchEvent::Added(pod) | WatchEvent::Modified(pod) | WatchEvent::Deleted(pod)) => {
                 self.version = pod["metadata"]["resourceVersion"].as_str().map(str::to_owned);

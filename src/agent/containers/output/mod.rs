@@ -37,7 +37,7 @@ const ROTATED_BYTES_MIN: u64 = 200 * 1024;
 /// The entries of such a log gather for this time or up to this size, because each batch costs a question.
 const GATHER: Duration = Duration::from_secs(3);
 const GATHER_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The driver stores about this much in one turn, so that a large batch does not delay starts.
+/// The main loop stores about this much in one turn, so that a large batch does not delay starts.
 const PORTION_BYTES: usize = 64 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -86,7 +86,7 @@ struct Patience {
     over_since: Option<Instant>,
 }
 
-/// Sends all output to the driver. Returns the secrets of the run, if they are known.
+/// Sends all output to the main loop. Returns the secrets of the run, if they are known.
 pub async fn read(shared: &Shared, note: Note, earlier: Earlier, mut phase: watch::Receiver<Phase>) -> Option<Vec<String>> {
     let first = *phase.wait_for(|phase| *phase != Phase::Unstarted).await.ok()?;
     let (Phase::Running(started_at) | Phase::Over { started_at: Some(started_at), .. }) = first else { return None };
@@ -150,7 +150,7 @@ async fn gather(batch: &mut Vec<Result<Entry, Fault>>, batches: &mut ReadyChunks
     }
 }
 
-/// Cuts output into portions for the driver. There is at least one, because it also tells of a gap.
+/// Cuts output into portions for the main loop. There is at least one, because it also tells of a gap.
 fn in_portions(parts: Vec<(Stream, Vec<u8>)>) -> Vec<Vec<(Stream, Vec<u8>)>> {
     let (mut portions, mut portion, mut bytes) = (Vec::new(), Vec::new(), 0);
     for (stream, part) in parts {

@@ -48,7 +48,7 @@ struct Dir {
 }
 
 /// The place for the values of one run. The token is part of the file's name, because a daemon of an earlier run may write there too.
-struct Place {
+struct ValuesFile {
     token: u64,
     dir: Dir,
     secrets: Vec<String>,
@@ -73,11 +73,11 @@ struct Reading {
 /// The files of this guardian's runs.
 pub(crate) struct ValueFiles {
     is_local: bool,
-    places: HashMap<u64, Place>,
+    places: HashMap<u64, ValuesFile>,
     idle: VecDeque<Dir>,
     /// In the order of the thread. Each keeps a slot of the worker, which limits the channels.
     reading: VecDeque<Reading>,
-    to_read: Sender<Place>,
+    to_read: Sender<ValuesFile>,
     read: Receiver<(u64, Written)>,
 }
 
@@ -85,7 +85,7 @@ impl ValueFiles {
     pub fn new(scripts: &Scripts) -> io::Result<ValueFiles> {
         let file_system = rustix::fs::statfs(scripts.prefix().with_file_name(""));
         let is_local = file_system.is_ok_and(|is| LOCAL_FILE_SYSTEMS.contains(&(is.f_type as u32)));
-        let ((to_read, places), (results, read)) = (mpsc::channel::<Place>(), mpsc::channel());
+        let ((to_read, places), (results, read)) = (mpsc::channel::<ValuesFile>(), mpsc::channel());
         std::thread::Builder::new().name("values".into()).spawn(move || {
             for place in places {
                 let _ = results.send((place.token, place.values()));
@@ -107,7 +107,7 @@ impl ValueFiles {
             }
         };
         let secrets = order.env.iter().filter(|(name, _)| order.spec.env.get(*name).is_some_and(EnvValue::is_secret));
-        let place = Place { token: order.token, dir, secrets: secrets.map(|(_, value)| (*value).to_owned()).collect() };
+        let place = ValuesFile { token: order.token, dir, secrets: secrets.map(|(_, value)| (*value).to_owned()).collect() };
         let variable = [VALUES_VARIABLE.as_bytes(), b"=", place.dir.path.as_os_str().as_bytes(), b"/", place.name().as_bytes()].concat();
         self.places.insert(order.token, place);
         Ok(ValuesPlan { variable: CString::new(variable)?, new_dir })
@@ -187,7 +187,7 @@ impl Dir {
     }
 }
 
-impl Place {
+impl ValuesFile {
     fn name(&self) -> String {
         format!("values-{}", self.token)
     }

@@ -5,9 +5,9 @@
 
 mod cluster;
 mod damage;
-mod driver;
 mod recovery;
 mod sim;
 mod storms;
+mod thread;
 
 use chrono_flow_test_support::{disk, machine, random};

@@ -15,7 +15,7 @@ use tokio_postgres::{Client, Config, Row};
 use super::error::{Fault, Outcome};
 use super::hosts::Connector;
 pub use super::login::Connection;
-use super::places::{Place, Places};
+use super::places::{ConnectionPermit, Places};
 use super::statement::{Values, query};
 use crate::{Result, StoreError};
 
@@ -70,7 +70,7 @@ pub struct Session {
     object: Option<Object>,
     is_in_transaction: bool,
     /// The place of a request among those that may use the pool.
-    place: Option<Place>,
+    place: Option<ConnectionPermit>,
 }
 
 impl Session {

@@ -15,7 +15,7 @@ pub(crate) struct Places {
 }
 
 /// Dropping it frees the place.
-pub(crate) struct Place {
+pub(crate) struct ConnectionPermit {
     _of_team: Option<OwnedSemaphorePermit>,
     _of_all: OwnedSemaphorePermit,
 }
@@ -27,12 +27,12 @@ impl Places {
     }
 
     /// The queue of the team comes first, so that its excess does not stand in front of other teams.
-    pub async fn take(&self) -> Option<Place> {
+    pub async fn take(&self) -> Option<ConnectionPermit> {
         let of_team = match team_threads::places_at_database(self.per_team) {
             Some(places) => Some(places.acquire_owned().await.ok()?),
             None => None,
         };
-        Some(Place { _of_team: of_team, _of_all: self.all.clone().acquire_owned().await.ok()? })
+        Some(ConnectionPermit { _of_team: of_team, _of_all: self.all.clone().acquire_owned().await.ok()? })
     }
 }
 

@@ -30,13 +30,13 @@ pub fn objects(namespace: &str, kind: &str) -> Request {
     Request::new(format!("/api/v1/namespaces/{namespace}/{kind}"))
 }
 
-pub struct Api {
+pub struct Connection {
     client: Client,
     token_file: PathBuf,
 }
 
-impl Api {
-    pub fn new(service_account_dir: &Path) -> Result<Api> {
+impl Connection {
+    pub fn new(service_account_dir: &Path) -> Result<Connection> {
         let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set. Kubernetes sets it in each Pod"));
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let host = if host.contains(':') { format!("[{host}]") } else { host };
@@ -53,7 +53,7 @@ impl Api {
         config.default_retry = false;
         // On a kept connection that has died, nobody could tell that the creation was never sent.
         config.headers.push((CONNECTION, HeaderValue::from_static("close")));
-        Ok(Api { client: Client::try_from(config)?, token_file: service_account_dir.join("token") })
+        Ok(Connection { client: Client::try_from(config)?, token_file: service_account_dir.join("token") })
     }
 
     pub async fn ask(&self, call: Call) -> Result<Value, Fault> {

@@ -7,12 +7,12 @@ use crate::guardian::{self, Notice};
 use crate::runs::{Hang, Now, SpawnFailure, Token};
 use chrono_flow_model::failpoint;
 
-use super::{Driver, timer};
+use super::{MainLoop, wakeup};
 
-impl Driver {
+impl MainLoop {
     pub(super) fn spawned(&mut self, token: Token, result: SpawnResult) -> Result<bool> {
         use guardian::SpawnError;
-        let now = timer::now();
+        let now = wakeup::now();
         match result {
             Ok((spawned, sources)) => {
                 failpoint!("worker-after-spawn");
@@ -59,19 +59,19 @@ impl Driver {
                 }
                 // Rounded up, so that an exit never seems earlier than the signal that caused it.
                 self.parts.runs.exit_time(token, (at.boot_ms as i64 + 1) * 1000);
-                self.parts.runs.exited(timer::now(), token, end.into(), at.wall);
+                self.parts.runs.exited(wakeup::now(), token, end.into(), at.wall);
             }
             Some(Notice::Hangs { token, hang }) => {
                 let since = Now { boot_us: hang.since.boot_ms as i64 * 1000, wall_us: hang.since.wall.0 * 1000 };
                 self.parts.runs.hangs(token, Hang { is_in_working_dir: hang.is_in_working_dir, since });
             }
             Some(Notice::Stopped { token, processes }) => self.parts.runs.stopped_processes(token, processes),
-            Some(Notice::Unkillable { token, processes }) => self.parts.runs.unkillable(timer::now(), token, processes),
+            Some(Notice::Unkillable { token, processes }) => self.parts.runs.unkillable(wakeup::now(), token, processes),
             Some(Notice::Wrote { token, written }) => self.parts.runs.wrote(token, written),
             Some(Notice::GroupGone { token, usage }) => {
                 self.update_output(token, |live| live.waits_for_processes = false);
                 self.parts.runs.used(token, usage);
-                self.parts.runs.group_gone(timer::now(), token);
+                self.parts.runs.group_gone(wakeup::now(), token);
             }
             Some(Notice::GuardianLost) | None => return Err(self.guardian_lost()),
         }

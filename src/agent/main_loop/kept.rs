@@ -15,15 +15,15 @@ use crate::runs::{KeptEvent, Launch, OutputPlace, Token};
 use chrono_flow_model::RunId;
 
 use super::live::LiveRun;
-use super::{Driver, timer};
+use super::{MainLoop, wakeup};
 
 /// A handover waits this long for the replies to its last starts.
 const STARTS_WAIT: Duration = Duration::from_secs(2);
 
-impl Driver {
+impl MainLoop {
     /// Continues a kept run. `restored` is its place in the table. Without one, the guardian drops the run.
     pub fn take_over(&mut self, inherited: Inherited, restored: Option<(Token, Arc<Launch>)>) -> Result<()> {
-        let (Inherited { kept, pipes, backlog, events }, now_us) = (inherited, timer::now().boot_us);
+        let (Inherited { kept, pipes, backlog, events }, now_us) = (inherited, wakeup::now().boot_us);
         let run = kept.run;
         let Some((token, launch)) = restored else {
             self.parts.processes.order_kept(run, KeptOrder::Release { run });
@@ -55,7 +55,7 @@ impl Driver {
         if matches!(event, KeptEvent::Gone { .. }) {
             self.update_output(token, |live| live.waits_for_processes = false);
         }
-        self.parts.runs.kept_event(timer::now(), token, event);
+        self.parts.runs.kept_event(wakeup::now(), token, event);
     }
 
     /// Stores all output, and leaves the runs to their guardians.

@@ -13,12 +13,12 @@ use crate::runs::{ContainerEvent, Ending, Launch, OutputPlace, Token};
 use chrono_flow_model::{RunId, failpoint};
 
 use super::live::LiveRun;
-use super::{Driver, next_news, timer};
+use super::{MainLoop, next_news, wakeup};
 
 /// How long a stop waits for the ends of containers. The next process takes over the others.
 const KILL_WAIT: Duration = Duration::from_secs(4);
 
-impl Driver {
+impl MainLoop {
     /// `restored` is the place of its run in the table. Without one, the container is only removed.
     pub fn take_over_container(&mut self, note: Note, restored: Option<(Token, Arc<Launch>)>) {
         let Some(containers) = &mut self.parts.containers else { return };
@@ -29,13 +29,13 @@ impl Driver {
         self.parts.log.event(&launch.origin.job_name, run, || "taken over after a restart".into());
         let output = Output::resume(&mut self.parts.spool, run, launch.spec.max_output_bytes.into(), Suspended::default(), &[]);
         containers.take_over(note, output.readable());
-        self.live.insert(token, LiveRun::new(launch, output, &self.parts.log, timer::now().boot_us));
+        self.live.insert(token, LiveRun::new(launch, output, &self.parts.log, wakeup::now().boot_us));
     }
 
     pub(super) fn container_news(&mut self, run: RunId, news: News) {
         let OutputPlace::Live(token) = self.parts.runs.output_place(run) else { return };
         let Some(live) = self.live.get_mut(&token) else { return };
-        let now = timer::now();
+        let now = wakeup::now();
         match news {
             News::Output { parts, has_gap, stored } => {
                 parts.iter().for_each(|(stream, bytes)| live.push(&mut self.parts.spool, now.boot_us, *stream, bytes));
@@ -63,7 +63,7 @@ impl Driver {
     /// Kills all containers, and notes their ends in the journal.
     pub(super) async fn kill_containers(&mut self) -> Result<()> {
         let Some(containers) = &mut self.parts.containers else { return Ok(()) };
-        self.parts.runs.drain(timer::now(), 0, 0);
+        self.parts.runs.drain(wakeup::now(), 0, 0);
         for (token, live) in &self.live {
             containers.stop(*token, live.launch.run, 0, Ending::Drained);
         }

@@ -7,14 +7,14 @@
 //! `agent::cluster` does the network IO on the surrounding runtime.
 //!
 //! - `processes` and `containers` handle the news of the two executors.
-//! - `live`: the output and the log lines of a live run. `timer`: wakes the thread on time.
+//! - `live`: the output and the log lines of a live run. `wakeup`: wakes the thread on time.
 //! - `kept`: takes runs over from the last process, and hands them over to the next one.
 
 mod containers;
 mod kept;
 mod live;
 mod processes;
-pub(super) mod timer;
+pub(super) mod wakeup;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -44,9 +44,9 @@ use chrono_flow_platform::os::clock;
 use chrono_flow_rpc::services::wire::{ReadOutput, Refusal};
 
 use live::LiveRun;
-use timer::Alarm;
+use wakeup::Wakeup;
 
-/// Maximum number of requests that wait for the driver.
+/// Maximum number of requests that wait for the main loop.
 pub const REQUESTS_QUEUED_MAX: usize = 1024;
 /// How many events of each kind one turn handles, so that a flood of one kind does not delay the others.
 const EVENTS_A_TURN_MAX: usize = 512;
@@ -57,12 +57,12 @@ const OUTPUT_A_TURN_MAX: Duration = Duration::from_micros(500);
 const FLUSH_US: i64 = 1_000_000;
 /// The same with `--keep-runs-s`. A crash leaves a gap of about this time in the output.
 const FLUSH_KEPT_US: i64 = 100_000;
-/// The pause within a round of flushes that needs several turns. Without one, the alarm would always win over other events.
+/// The pause within a round of flushes that needs several turns. Without one, the wakeup would always win over other events.
 const FLUSH_PAUSE_US: i64 = 500;
 /// Maximum size of a page of live output, which this thread reads itself.
 const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
-/// The parts of a driver.
+/// The parts of a main loop.
 pub struct Parts {
     pub accounts: Accounts,
     pub runs: Runs,
@@ -79,9 +79,9 @@ pub struct Parts {
     pub log: JobLog,
 }
 
-pub struct Driver {
+pub struct MainLoop {
     parts: Parts,
-    alarm: Alarm,
+    wakeup: Wakeup,
     live: HashMap<Token, LiveRun>,
     /// Replies to send after the journal is written.
     answers: Vec<PendingReply>,
@@ -92,13 +92,13 @@ pub struct Driver {
     hands_over: bool,
 }
 
-impl Driver {
-    /// Must be called in the runtime in which the driver will run.
-    pub fn new(parts: Parts) -> Result<Driver> {
-        Ok(Driver {
+impl MainLoop {
+    /// Must be called in the runtime in which the main loop will run.
+    pub fn new(parts: Parts) -> Result<MainLoop> {
+        Ok(MainLoop {
             flush_us: if parts.processes.keep_ms > 0 { FLUSH_KEPT_US } else { FLUSH_US },
             parts,
-            alarm: Alarm::new().context("can't set timers")?,
+            wakeup: Wakeup::new().context("can't set timers")?,
             live: HashMap::new(),
             answers: Vec::new(),
             flushed_at_us: clock::boottime_us(),
@@ -111,15 +111,15 @@ impl Driver {
     pub async fn run(mut self) -> Result<()> {
         self.act()?;
         self.parts.journal.drop_replayed(&self.parts.replay)?;
-        self.set_alarm()?;
+        self.set_wakeup()?;
         loop {
             if !self.take_in().await? {
                 break;
             }
-            self.parts.runs.tick(timer::now());
+            self.parts.runs.tick(wakeup::now());
             self.flush_outputs();
             self.act()?;
-            self.set_alarm()?;
+            self.set_wakeup()?;
         }
         if self.hands_over {
             return self.hand_over().await;
@@ -132,11 +132,11 @@ impl Driver {
     /// Waits for events and handles them. Returns false if the agent should stop.
     async fn take_in(&mut self) -> Result<bool> {
         let first = {
-            let Driver { parts, alarm, .. } = self;
+            let MainLoop { parts, wakeup, .. } = self;
             let Processes { capture, spawns, predecessors, notices, .. } = &mut parts.processes;
             tokio::select! {
                 biased;
-                rung = alarm.ring() => { rung.context("the timer failed")?; Taken::Nothing }
+                rung = wakeup.ring() => { rung.context("the timer failed")?; Taken::Nothing }
                 events = predecessors.events() => Taken::Kept(events),
                 spawned = spawns.next(), if !spawns.is_empty() => {
                     spawned.map_or(Taken::Nothing, |(token, result)| Taken::Spawned(token, result))
@@ -188,7 +188,7 @@ impl Driver {
 
     /// Handles a request. Returns false if the agent should stop.
     fn request(&mut self, request: Option<AgentRequest>) -> bool {
-        let (now, runs) = (timer::now(), &mut self.parts.runs);
+        let (now, runs) = (wakeup::now(), &mut self.parts.runs);
         match request {
             Some(AgentRequest::Stage { order, connection, reply }) => {
                 let answer = runs.check(&order, connection).map(|()| runs.stage(now, order.body));
@@ -264,7 +264,7 @@ impl Driver {
 
     /// Returns whether more may be readable.
     fn read_pipes(&mut self) -> Result<bool> {
-        let Driver { live, parts, .. } = self;
+        let MainLoop { live, parts, .. } = self;
         let capture = &mut parts.processes.capture;
         let now_us = clock::boottime_us();
         let mut closed = Vec::new();
@@ -319,12 +319,12 @@ impl Driver {
         }
     }
 
-    fn set_alarm(&mut self) -> Result<()> {
+    fn set_wakeup(&mut self) -> Result<()> {
         let flush_at_us =
             if self.unflushed.is_empty() { self.flushed_at_us + self.flush_us } else { clock::boottime_us() + FLUSH_PAUSE_US };
         let flush = (!self.live.is_empty()).then_some(flush_at_us);
-        let due = [self.parts.runs.next_deadline_us(timer::now()), flush].into_iter().flatten().min();
-        self.alarm.set(due).context("can't set the timer")
+        let due = [self.parts.runs.next_deadline_us(wakeup::now()), flush].into_iter().flatten().min();
+        self.wakeup.set(due).context("can't set the timer")
     }
 
     /// Carries out actions until the table returns no more.
@@ -378,7 +378,7 @@ impl Driver {
     }
 
     fn start(&mut self, order: StartOrder, late_us: i64) {
-        let now = timer::now();
+        let now = wakeup::now();
         let token = order.token;
         let launch = order.launch.clone();
         let mask = match self.parts.accounts.check_containers(&launch.spec).and_then(|()| self.executor_of(&launch).start(order)) {

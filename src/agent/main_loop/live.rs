@@ -1,4 +1,4 @@
-//! The driver's data about a live run, and the log lines about runs.
+//! The main loop's data about a live run, and the log lines about runs.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::runs::{Captured, Ended, Launch};
 use chrono_flow_model::runs::ending::is_of_request;
 use chrono_flow_model::{RunState, Stream};
 
-/// The driver's data about a run that is starting or running.
+/// The main loop's data about a run that is starting or running.
 pub struct LiveRun {
     pub launch: Arc<Launch>,
     pub late_us: i64,

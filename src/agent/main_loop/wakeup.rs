@@ -1,4 +1,4 @@
-//! A precise timer on CLOCK_BOOTTIME. The timers of tokio round up to a millisecond, and stand still while the machine is suspended.
+//! Wakes the thread precisely, by CLOCK_BOOTTIME. A sleep of tokio rounds up to a millisecond, and stands still during a suspend.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -17,19 +17,19 @@ pub fn now() -> Now {
     Now { boot_us, wall_us }
 }
 
-pub struct Alarm {
-    timer: AsyncFd<OwnedFd>,
+pub struct Wakeup {
+    timerfd: AsyncFd<OwnedFd>,
     set_us: Option<i64>,
 }
 
-impl Alarm {
+impl Wakeup {
     /// Must be called in a runtime with IO.
-    pub fn new() -> io::Result<Alarm> {
-        let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?;
-        Ok(Alarm { timer: readiness::watch(timer)?, set_us: None })
+    pub fn new() -> io::Result<Wakeup> {
+        let timerfd = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?;
+        Ok(Wakeup { timerfd: readiness::watch(timerfd)?, set_us: None })
     }
 
-    /// Sets the alarm to this BOOTTIME. If it has passed, the alarm rings immediately. None turns it off.
+    /// Sets the wakeup to this BOOTTIME. If it has passed, the wakeup rings immediately. None turns it off.
     pub fn set(&mut self, at_us: Option<i64>) -> io::Result<()> {
         if self.set_us == at_us {
             return Ok(());
@@ -38,22 +38,22 @@ impl Alarm {
         let at = at_us.map_or(0, |at| at.max(1));
         let it_value = Timespec { tv_sec: at / MICROS_PER_SEC, tv_nsec: at % MICROS_PER_SEC * 1000 };
         let it_interval = Timespec { tv_sec: 0, tv_nsec: 0 };
-        timerfd_settime(self.timer.get_ref(), TimerfdTimerFlags::ABSTIME, &Itimerspec { it_interval, it_value })?;
+        timerfd_settime(self.timerfd.get_ref(), TimerfdTimerFlags::ABSTIME, &Itimerspec { it_interval, it_value })?;
         self.set_us = at_us;
         Ok(())
     }
 
-    /// Waits until the alarm rings.
+    /// Waits until the wakeup rings.
     pub async fn ring(&mut self) -> io::Result<()> {
         loop {
-            let mut guard = self.timer.readable().await?;
+            let mut guard = self.timerfd.readable().await?;
             let mut expirations = [0; 8];
             match rustix::io::read(guard.get_inner(), &mut expirations) {
                 Ok(_) => {
                     self.set_us = None;
                     return Ok(());
                 }
-                // The alarm was set again after it rang.
+                // The wakeup was set again after it rang.
                 Err(rustix::io::Errno::AGAIN) => guard.clear_ready(),
                 Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
@@ -68,14 +68,14 @@ mod tests {
     use chrono_flow_platform::os::clock::boottime_us;
 
     #[tokio::test]
-    async fn the_alarm_rings_at_its_time_and_not_before_and_can_be_moved() {
-        let mut alarm = Alarm::new().unwrap();
+    async fn the_wakeup_rings_at_its_time_and_not_before_and_can_be_moved() {
+        let mut wakeup = Wakeup::new().unwrap();
         let start = boottime_us();
-        alarm.set(Some(start + 3_600 * MICROS_PER_SEC)).unwrap();
-        alarm.set(Some(start + 20_300)).unwrap();
-        alarm.ring().await.unwrap();
+        wakeup.set(Some(start + 3_600 * MICROS_PER_SEC)).unwrap();
+        wakeup.set(Some(start + 20_300)).unwrap();
+        wakeup.ring().await.unwrap();
         assert!(boottime_us() >= start + 20_300);
-        alarm.set(Some(1)).unwrap();
-        alarm.ring().await.unwrap();
+        wakeup.set(Some(1)).unwrap();
+        wakeup.ring().await.unwrap();
     }
 }
