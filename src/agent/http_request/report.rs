@@ -19,7 +19,6 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    #[doc(hidden)]
     pub fn push(&mut self, bytes: &[u8]) {
         for byte in bytes {
             if std::mem::replace(&mut self.is_complete, *byte == b'\n') {
@@ -31,7 +30,6 @@ impl Report {
         }
     }
 
-    #[doc(hidden)]
     pub fn error(self) -> Option<String> {
         Some(String::from_utf8_lossy(&self.line).into_owned()).filter(|line| is_of_request(Some(line)))
     }

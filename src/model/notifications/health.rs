@@ -31,26 +31,20 @@ pub enum Condition {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Health {
-    #[doc(hidden)]
     pub condition: Condition,
-    #[doc(hidden)]
     pub since: UnixMs,
     /// What is wrong. Only admins see it.
-    #[doc(hidden)]
     pub why: Option<Box<str>>,
     /// The target has accepted a test, so the leader ends its pause.
-    #[doc(hidden)]
     pub is_tested: bool,
 }
 
 impl Health {
-    #[doc(hidden)]
     pub fn new(condition: Condition, since: UnixMs, why: Option<String>) -> Health {
         Health { condition, since, why: why.map(Into::into), is_tested: false }
     }
 
     /// Whether this is news that must be stored. A target without a record works.
-    #[doc(hidden)]
     pub fn replaces(&self, old: Option<&Health>) -> bool {
         let Some(old) = old else { return self.condition != Condition::Works };
         match (old.condition, self.condition) {

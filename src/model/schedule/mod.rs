@@ -74,7 +74,6 @@ impl LocalClock {
         LocalClock::of_schedule(spec.schedule.as_deref(), &spec.time_zone)
     }
 
-    #[doc(hidden)]
     pub fn of_schedule(schedule: Option<&str>, time_zone: &str) -> LocalClock {
         let prefix = schedule.filter(|text| names_zone(text)).and_then(|text| text.split_whitespace().next()?.split_once('='));
         let named = prefix.and_then(|(_, name)| Zone::named(name));

@@ -14,12 +14,9 @@ use chrono_flow_model::UnixMs;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct Failure {
-    #[doc(hidden)]
     pub cause: Cause,
-    #[doc(hidden)]
     pub text: String,
     /// Why a direct connection has failed, for callers that name the server themselves.
-    #[doc(hidden)]
     pub without_host: Option<String>,
 }
 

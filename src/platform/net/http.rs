@@ -29,27 +29,20 @@ const IDLE_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Clone)]
 pub struct Request {
-    #[doc(hidden)]
     pub method: Method,
-    #[doc(hidden)]
     pub address: Address,
-    #[doc(hidden)]
     pub headers: HeaderMap,
-    #[doc(hidden)]
     pub body: Bytes,
-    #[doc(hidden)]
     pub spelling: Spelling,
 }
 
 impl Request {
     /// A request without a body. A user and password in the URL are sent as `Authorization`, unless the request gets such a header.
-    #[doc(hidden)]
     pub fn new(method: Method, url: &str) -> Result<Request, Failure> {
         Ok(Request { method, address: Address::parse(url)?, headers: HeaderMap::new(), body: Bytes::new(), spelling: Spelling::default() })
     }
 
     /// Sets a header. The error does not repeat the value, which is often a secret.
-    #[doc(hidden)]
     pub fn header(mut self, name: &str, value: &str) -> Result<Request, Failure> {
         let key = HeaderName::try_from(name).map_err(|_| Cause::Invalid.with(format!("`{name}` is not a valid name of a header")))?;
         let invalid = |_| Cause::Invalid.with(format!("the header `{name}` contains a line break or another control character"));
@@ -57,7 +50,6 @@ impl Request {
         Ok(self)
     }
 
-    #[doc(hidden)]
     pub fn body(self, body: impl Into<Bytes>) -> Request {
         Request { body: body.into(), ..self }
     }

@@ -74,7 +74,6 @@ pub struct Session {
 }
 
 impl Session {
-    #[doc(hidden)]
     pub async fn of(pool: &Pool) -> Outcome<Session> {
         let explained = |error| match error {
             PoolError::Timeout(_) => all_busy(),
@@ -97,7 +96,6 @@ impl Session {
     }
 
     /// Begins a transaction. Rolls back an earlier one that was not committed.
-    #[doc(hidden)]
     pub async fn begin(&mut self) -> Outcome<()> {
         self.roll_back().await?;
         self.is_in_transaction = true;
@@ -106,7 +104,6 @@ impl Session {
 
     /// Begins a transaction together with its first statement, in one round trip. This works because each future sends its message at its
     /// first poll, in order.
-    #[doc(hidden)]
     pub async fn begin_with(&mut self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
         self.roll_back().await?;
         self.is_in_transaction = true;
@@ -115,7 +112,6 @@ impl Session {
         rows
     }
 
-    #[doc(hidden)]
     pub async fn commit(&mut self) -> Outcome<()> {
         self.batch_execute("COMMIT").await?;
         self.is_in_transaction = false;
@@ -145,7 +141,6 @@ impl Session {
     }
 
     /// Returns the connection to the pool, unless the outcome shows that the connection or its server no longer works.
-    #[doc(hidden)]
     pub async fn finish<T>(mut self, outcome: Outcome<T>) -> Outcome<T> {
         let is_lost = matches!(outcome, Err(Fault::Store(StoreError::Unavailable(_))));
         if !is_lost && self.roll_back().await.is_ok() {
