@@ -8,7 +8,7 @@ use chrono_flow_consensus::{Applied, Failure, Handle, Limits, NodeConfig, Propos
 use chrono_flow_driver::{self as driver, EngineConfig, EngineHandle, Machine, Parts, Request, SharedLedger, Surroundings, Todo, Turns};
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::core::Settings;
-use chrono_flow_interface::{ClockApi, ClusterApi, JobsApi};
+use chrono_flow_interface::ClockApi;
 use chrono_flow_ledger::{Ledger, Reply};
 use chrono_flow_model::{ClusterId, NodeId};
 use chrono_flow_platform::os::shutdown::Shutdown;

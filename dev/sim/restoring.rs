@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono_flow_interface::Requester;
-use chrono_flow_interface::{ClusterApi, RightsApi};
+use chrono_flow_interface::RightsApi;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::{Reason, Token, Trigger, UnixMs};
 use chrono_flow_rpc::auth::secret::ClusterSecret;

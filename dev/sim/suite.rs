@@ -1,7 +1,7 @@
 //! Runs histories with fixed seeds, and checks that the same seed gives the same history.
 
 use chrono_flow_consensus::MemberRole;
-use chrono_flow_interface::{ClockApi, ClusterApi, JobChange, JobsApi, WorkersApi};
+use chrono_flow_interface::{ClockApi, ClusterApi, JobChange, WorkersApi};
 use chrono_flow_model::limits::LOST_AFTER_S_DEFAULT;
 use chrono_flow_model::{JobSpec, Overlap, WorkerState};
 use chrono_flow_rpc::services::peer::MembersWish;

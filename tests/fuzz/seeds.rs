@@ -340,12 +340,12 @@ fn told() -> Vec<Command> {
         Command::Raise { level: 3 },
         put(90, TARGET.name, "t", r#"{"kind":"slack","url":"https://a"}"#),
         put(91, ANNOUNCEMENTS.name, "", r#"{"notify":{"to":["t"],"late_after_s":1},"cluster_to":["t"]}"#),
-        Command::NotificationUpdate(NotificationUpdate::Cluster { at: AT, troubles: vec![trouble] }),
-        Command::NotificationUpdate(NotificationUpdate::Runs { at: AT, runs: vec![(RUN, Event::Late, None)] }),
-        Command::NotificationUpdate(NotificationUpdate::Seal { messages: vec![1, 2] }),
-        Command::NotificationUpdate(NotificationUpdate::Failing { target: "t".into(), at: AT, why: "w".into() }),
-        Command::NotificationUpdate(NotificationUpdate::GivenUp { messages: vec![2] }),
-        Command::NotificationUpdate(NotificationUpdate::Arrived { messages: vec![1] }),
+        Command::Tell(NotificationUpdate::Cluster { at: AT, troubles: vec![trouble] }),
+        Command::Tell(NotificationUpdate::Runs { at: AT, runs: vec![(RUN, Event::Late, None)] }),
+        Command::Tell(NotificationUpdate::Seal { messages: vec![1, 2] }),
+        Command::Tell(NotificationUpdate::Failing { target: "t".into(), at: AT, why: "w".into() }),
+        Command::Tell(NotificationUpdate::GivenUp { messages: vec![2] }),
+        Command::Tell(NotificationUpdate::Arrived { messages: vec![1] }),
     ]
 }
 

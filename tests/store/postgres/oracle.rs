@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use chrono_flow_store::postgres::{PostgresConfig, PostgresStore};
-use chrono_flow_store::{ClusterBinding, HistoryReader, HistoryWriter};
+use chrono_flow_store::{ClusterBinding, HistoryWriter};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio_postgres::Client;

@@ -75,20 +75,20 @@ pub async fn a_backfill_says_nothing_about_its_job<H: Harness>() {
     record(&*store, 1, &[good.clone(), bad.clone(), other, filled(4, NOON + 2, NOON + 9), filled(5, NOON + 3, NOON + 9)]).await;
     assert_eq!(store.failing_jobs(&[RunState::Failed], JobId(0), 9).await.unwrap(), [JOB]);
     assert_eq!(store.last_runs(&[JOB, JobId(2)]).await.unwrap(), [bad]);
-    let store = store.into_writer();
     assert_eq!(last_whole_run(&*store, JOB, vec![RunState::Succeeded], None).await, Ok(Some(good)));
     assert_eq!(last_whole_run(&*store, JobId(2), vec![RunState::Failed], None).await, Ok(None));
 }
 
 pub async fn the_history_knows_up_to_when_it_is_deleted<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
-    let (reader, next, old) = (store.clone().into_writer(), NOON + DAY_MS, NOON - 99 * DAY_MS);
+    let next = NOON + DAY_MS;
+    let old = NOON - 99 * DAY_MS;
     let of_backfill = [filled(6, old, next + 2), filled(7, old - 1, next + DAY_MS)];
     record(&*store, 1, &[live(1, NOON), live(2, NOON + 5), live(3, next), live(4, next + 1), live(5, next + 3)]).await;
     record(&*store, 1, &of_backfill).await;
-    assert_eq!((prune(&*store, Some(NOON), Some(7)).await, reader.deleted_up_to().await), (0, Ok(None)));
+    assert_eq!((prune(&*store, Some(NOON), Some(7)).await, store.deleted_up_to().await), (0, Ok(None)));
     harness.tamper("UPDATE meta SET deleted_up_to = NULL").await;
-    assert_eq!(reader.deleted_up_to().await, Ok(Some(NOON)), "an older version may have deleted all before it");
+    assert_eq!(store.deleted_up_to().await, Ok(Some(NOON)), "an older version may have deleted all before it");
     for (older_than, runs_max, gone, up_to) in [
         (Some(next), None, 2, NOON + 5),
         (Some(next + 1), None, 1, next),
@@ -96,15 +96,15 @@ pub async fn the_history_knows_up_to_when_it_is_deleted<H: Harness>() {
         (None, Some(1), 1, next + 3),
         (None, Some(0), 1, next + DAY_MS),
     ] {
-        assert_eq!((prune(&*store, older_than, runs_max).await, reader.deleted_up_to().await), (gone, Ok(Some(up_to))));
+        assert_eq!((prune(&*store, older_than, runs_max).await, store.deleted_up_to().await), (gone, Ok(Some(up_to))));
     }
     record(&*store, 1, &[live(1, NOON)]).await;
-    assert_eq!((prune(&*store, Some(next), None).await, reader.deleted_up_to().await), (1, Ok(Some(next + DAY_MS))), "it never goes back");
+    assert_eq!((prune(&*store, Some(next), None).await, store.deleted_up_to().await), (1, Ok(Some(next + DAY_MS))), "it never goes back");
 }
 
 pub async fn the_last_success_follows_the_lane_and_lasts_as_long_as_its_job<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
-    let (reader, jobs) = (store.clone().into_writer(), [1, 2, 3].map(JobId));
+    let jobs = [1, 2, 3].map(JobId);
     change(&*store, 1, &[job(1, 1, &spec("a")), job(2, 1, &spec("b")), deletion(2, 2)]).await;
     // The database refuses one row of each batch.
     harness.tamper("ALTER TABLE runs ADD COLUMN probe INTEGER CHECK (attempt < 9)").await;
@@ -113,9 +113,9 @@ pub async fn the_last_success_follows_the_lane_and_lasts_as_long_as_its_job<H: H
         let runs = [live(to, NOON), Run { attempt: 9, ..live(99, NOON) }].map(|run| RunRecord::new(to, run)).into();
         let batch = RecordBatch { runs, output: Vec::new(), last_successes: jobs.map(|job| (job, NOON + written)).into() };
         assert_eq!(store.record_runs(Step { ledger, from: 0, to }, batch).await.unwrap().aside.len(), 1);
-        assert_eq!(reader.last_successes(&[JOB, JobId(4)]).await.unwrap(), [(JOB, NOON + read)]);
+        assert_eq!(store.last_successes(&[JOB, JobId(4)]).await.unwrap(), [(JOB, NOON + read)]);
     }
     prune(&*store, Some(NOON + DAY_MS), None).await;
     assert_eq!(all(&*store).await, []);
-    assert_eq!(reader.last_successes(&jobs).await.unwrap(), [(JOB, NOON + 30), (JobId(3), NOON + 30)], "job 3 may still arrive");
+    assert_eq!(store.last_successes(&jobs).await.unwrap(), [(JOB, NOON + 30), (JobId(3), NOON + 30)], "job 3 may still arrive");
 }

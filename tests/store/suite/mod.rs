@@ -21,7 +21,7 @@ use std::sync::Arc;
 use chrono_flow_model::{
     JobFilter, JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, SpecText, Stream, Trigger, UnixMs, WorkerId,
 };
-use chrono_flow_store::{ChangeRecord, HistoryReader, HistoryWriter, OutputRecord, RecordBatch, Recorded, RunRecord, Step};
+use chrono_flow_store::{ChangeRecord, HistoryWriter, OutputRecord, RecordBatch, Recorded, RunRecord, Step};
 use uuid::Uuid;
 
 /// A separate database for a test.

@@ -24,9 +24,8 @@ fn sorted(mut runs: Vec<Run>) -> Vec<Run> {
 
 pub async fn the_runs_of_due_times_are_found_without_parts_and_known_ones<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
-    let reader = store.clone().into_writer();
     let times = [(JobId(1), NOON), (JobId(2), NOON - DAY_MS), (JobId(1), NOON - 400 * DAY_MS)];
-    assert_eq!(reader.runs_at(&times, &[]).await.unwrap(), []);
+    assert_eq!(store.runs_at(&times, &[]).await.unwrap(), []);
 
     let failed = |number, job, due: UnixMs| run(number, JobId(job), due, RunState::Failed);
     let mut wanted = vec![failed(1, 2, NOON - DAY_MS), backfilled(failed(2, 1, NOON)), backfilled(failed(3, 1, NOON - 400 * DAY_MS))];
@@ -35,23 +34,22 @@ pub async fn the_runs_of_due_times_are_found_without_parts_and_known_ones<H: Har
     let others = [failed(4, 2, NOON), failed(5, 1, NOON - DAY_MS), failed(6, 1, NOON + 1), member(7, 1, RunId::at(NOON, 1), Some(0))];
     record(&*store, 1, &[&wanted[..], &others].concat()).await;
 
-    assert_eq!(sorted(reader.runs_at(&times, &[]).await.unwrap()), sorted(wanted.clone()));
-    assert_eq!(sorted(reader.runs_at(&times, &[run_id(1), run_id(2)]).await.unwrap()), sorted(wanted[2..].to_vec()));
-    assert_eq!(reader.runs_at(&[], &[]).await.unwrap(), []);
+    assert_eq!(sorted(store.runs_at(&times, &[]).await.unwrap()), sorted(wanted.clone()));
+    assert_eq!(sorted(store.runs_at(&times, &[run_id(1), run_id(2)]).await.unwrap()), sorted(wanted[2..].to_vec()));
+    assert_eq!(store.runs_at(&[], &[]).await.unwrap(), []);
 }
 
 pub async fn the_steps_of_flows_are_found_without_parts<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
-    let reader = store.clone().into_writer();
     let flows @ [today, yesterday, old] = [0, 1, 400].map(|days| RunId::at(NOON - days * DAY_MS, 1));
-    assert_eq!(reader.steps_of_flows(&flows).await.unwrap(), []);
+    assert_eq!(store.steps_of_flows(&flows).await.unwrap(), []);
 
     let wanted = [member(1, 1, today, None), member(2, 2, today, None), member(3, 1, yesterday, None), backfilled(member(4, 1, old, None))];
     let others = [member(5, 2, today, Some(0)), member(6, 1, RunId::at(NOON, 2), None), run(7, JobId(1), NOON, RunState::Failed)];
     record(&*store, 1, &[&wanted[..], &others].concat()).await;
 
-    assert_eq!(sorted(reader.steps_of_flows(&flows).await.unwrap()), sorted(wanted.to_vec()));
-    assert_eq!(reader.steps_of_flows(&[]).await.unwrap(), []);
+    assert_eq!(sorted(store.steps_of_flows(&flows).await.unwrap()), sorted(wanted.to_vec()));
+    assert_eq!(store.steps_of_flows(&[]).await.unwrap(), []);
 }
 
 pub async fn the_last_times_of_jobs_are_found_once_each_however_old<H: Harness>() {
@@ -68,7 +66,7 @@ pub async fn the_last_times_of_jobs_are_found_once_each_however_old<H: Harness>(
     ]);
     record(&*store, 1, &runs).await;
 
-    let mut times = store.into_writer().last_times(&[JobId(1), JobId(2), JobId(4)], NOON, 4).await.unwrap();
+    let mut times = store.last_times(&[JobId(1), JobId(2), JobId(4)], NOON, 4).await.unwrap();
     times.sort_unstable();
     assert_eq!(times, [(1, 60), (1, 40), (1, 30), (1, 2), (2, 400)].map(|(job, days)| (JobId(job), ago(days))));
 }
