@@ -1,5 +1,5 @@
-//! Counters and histograms of this process for `/metrics`. The code that does the work calls the functions here. Current values, such as the
-//! length of a queue, are read at each request (`http/api/cluster/metrics.rs`).
+//! Counters and histograms of this process for `/metrics`. The code that does the work calls the functions here. Current values, such as
+//! the length of a queue, are read at each request (`http/api/cluster/metrics.rs`).
 //!
 //! Labels have few values: states, reasons, routes. Only the leader counts runs, so the sum over all controllers is right.
 
