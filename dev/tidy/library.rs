@@ -10,7 +10,8 @@ use crate::tokens;
 const RELEASED_NAMES: usize = 1_052;
 
 /// The tests whose subject is the released library. `tests/client/docs.rs` reads the command line, which only the root has.
-const USERS_OF_THE_LIBRARY: [&str; 4] = ["tests/releases/", "tests/http/", "tests/store/sqlite.rs", "tests/client/docs.rs"];
+const USERS_OF_THE_LIBRARY: [&str; 5] =
+    ["tests/releases/", "tests/http/released.rs", "tests/http/store.rs", "tests/store/sqlite.rs", "tests/client/docs.rs"];
 
 /// The words and signs of the code after `start`.
 fn words_after(code: &str, start: &str) -> Vec<&'static str> {

@@ -1,8 +1,7 @@
 //! Tests of `/cluster`, `/workers` and the health checks.
 
-use chrono_flow::engine::api::Engine;
 use chrono_flow_engine::query::troubles::{Facts, Queue, troubles};
-use chrono_flow_interface::EngineError;
+use chrono_flow_interface::{EngineError, WorkersApi};
 use serde_json::json;
 
 use crate::server::TestServer;

@@ -1,7 +1,6 @@
 //! Tests with tokens and jobs that an earlier version has stored, and that this one would refuse or store differently.
 
-use chrono_flow::engine::api::Engine;
-use chrono_flow_interface::{JobChange, Requester};
+use chrono_flow_interface::{JobChange, JobsApi, Requester};
 use chrono_flow_model::{JobSpec, Token};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Tests of the numbers and the charts on the page of a job, and of the marks on folders.
 
-use chrono_flow::store::Store;
 use chrono_flow_model::fates::step_of;
 use chrono_flow_model::{JobId, Run, RunId, RunState, Scope, Trigger, Unexplained};
+use chrono_flow_store::released::Store;
 use chrono_flow_store::{RecordBatch, RunRecord, Step};
 use serde_json::json;
 

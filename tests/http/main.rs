@@ -20,6 +20,7 @@ mod output;
 mod overview;
 mod pages;
 mod prefix;
+mod released;
 mod requests;
 mod runs;
 mod server;

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use chrono_flow::http::Services;
-use chrono_flow::store::Store;
 use chrono_flow_http::{Server, Settings};
+use chrono_flow_interface::EngineSlot;
 use chrono_flow_model::{OutputPart, Run, RunId};
+use chrono_flow_store::released::Store;
 use chrono_flow_store::sqlite::SqliteStore;
 use chrono_flow_store::{OutputRecord, RecordBatch, Recorded, RunRecord, Step};
 use serde_json::{Value, json};
@@ -48,12 +48,12 @@ impl TestServer {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let store = Arc::new(SwitchedStore::new(SqliteStore::open(&directory.path().join("store.sqlite")).unwrap()));
         runtime.block_on(store.claim(LEDGER)).unwrap();
-        let engine = Arc::new(TestEngine::new(store.clone()));
+        let engine = Arc::new(TestEngine::new(store.clone().into_writer()));
         let server = runtime.block_on(Server::bind(listen, settings)).unwrap();
         let address = server.local_addr();
-        let services = Services { store: store.clone(), engine: engine.clone() };
+        let slot = Arc::new(EngineSlot::filled(engine.clone()));
         let (stop, stopped) = oneshot::channel::<()>();
-        let running = runtime.spawn(server.run(services, async move { drop(stopped.await) }));
+        let running = runtime.spawn(server.serve(slot, store.clone().into_writer(), async move { drop(stopped.await) }));
         TestServer { address, engine, store, runtime, stop: Some(stop), running: Some(running), _directory: directory }
     }
 

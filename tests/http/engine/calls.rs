@@ -1,190 +1,32 @@
-//! A simulated engine: it has a ledger for the jobs, and the runs, output and troubles that a test sets.
-//!
-//! It is written against the released library, like the engine of another program. `src/interface/released.rs` answers the other calls.
+//! The answers of the simulated engine.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::engine::api::{
-    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, JobMeasures, LiveOutput, Measures, MemberInfo,
-    Notifications, NotificationsChange, Triggered,
+use chrono_flow_api::views::jobs::folders::PolicyInfo;
+use chrono_flow_engine::query::search::FolderCounts;
+use chrono_flow_engine::query::{plan, search};
+use chrono_flow_interface::{
+    AuditEnd, BackupStart, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, DeadlineQuery, EngineError, JobChange, JobList,
+    JobMeasures, JobsApi, LiveOutput, Measures, MemberInfo, Notifications, NotificationsApi, NotificationsChange, Plan, Requester,
+    RightsApi, RunsApi, SecretInfo, SortedJobs, Sorting, Spellings, Triggered, WorkersApi,
 };
-use chrono_flow::engine::plan::{self, Plan};
-use chrono_flow::engine::search::{self, FolderCounts};
-use chrono_flow::ledger::{
-    ACCESS, ANNOUNCEMENTS, Begin, Change, Command, Definition, FOLDER, INVITATION, Import, Ledger, Reply, Request, TARGET, TOKEN, Write,
+use chrono_flow_ledger::{Change, Command, Definition, Reply, Write};
+use chrono_flow_model::limits::PAGE_ROWS_MAX;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::settings::{ACCESS, ANNOUNCEMENTS, FOLDER, INVITATION, TARGET, TOKEN};
+use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::{
+    AccessRule, Deadline, Folder, FolderInfo, Invitation, Job, JobFilter, JobId, JobRecord, JobSpec, NodeId, PausedBy, Policy, Rule, Run,
+    RunCursor, RunFilter, RunId, RunState, Token, Trigger, UnixMs, Warning, WorkerId, WorkerInfo, WorkerState,
 };
-use chrono_flow::model::{
-    AccessRule, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, OutputPart, PausedBy, Run, RunId, RunState,
-    Stream, Token, Trigger, Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
-};
-use chrono_flow::store::{JobFilter, RunCursor, RunFilter, Store};
-use tokio::sync::Notify;
 use uuid::Uuid;
 
-pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(7));
-pub const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
-
-#[derive(Default)]
-pub struct State {
-    ledger: Ledger,
-    /// The error of the next calls that need the leader.
-    pub trouble: Option<EngineError>,
-    pub troubles: Vec<Trouble>,
-    pub live: BTreeMap<RunId, Run>,
-    /// The output of live runs, and whether it is complete.
-    pub output: BTreeMap<RunId, (Vec<OutputPart>, bool)>,
-    /// There is no leader, so reads may be outdated.
-    pub is_behind: bool,
-    pub pending: u32,
-    /// The requests about workers and members, and the resulting members.
-    pub wishes: Vec<String>,
-    pub member_trouble: Option<EngineError>,
-    /// How many readers are waiting for output.
-    pub waiting: usize,
-    /// How far the time has advanced.
-    pub later_ms: i64,
-}
-
-impl State {
-    pub fn declare_lock(&mut self, name: &str) {
-        let request = named(&Asker::default());
-        self.apply(Command::Put { request, kind: chrono_flow::ledger::LOCK.into(), key: name.into(), value: Some("{}".into()) });
-    }
-
-    pub fn token(&self, id: &str) -> Option<Token> {
-        self.ledger.token(id)
-    }
-
-    /// Stores a token without checks.
-    pub fn put_token(&mut self, id: &str, token: &Token) {
-        let value = Some(serde_json::to_string(token).unwrap().into());
-        self.apply(Command::Put { request: named(&Asker::default()), kind: TOKEN.into(), key: id.into(), value });
-    }
-
-    fn apply(&mut self, command: Command) -> Reply {
-        self.ledger.apply(self.ledger.applied() + 1, vec![command], &mut Vec::new()).remove(0)
-    }
-}
-
-pub struct TestEngine {
-    state: Mutex<State>,
-    store: Arc<dyn Store>,
-    printed: Notify,
-}
-
-impl TestEngine {
-    pub fn new(store: Arc<dyn Store>) -> TestEngine {
-        let begin = Some(Begin { next_job: 1, watermark: NOW });
-        let import = Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin };
-        let mut state = State::default();
-        state.apply(Command::Found { cluster: CLUSTER, number: 1 });
-        state.apply(Command::Import(import));
-        TestEngine { state: Mutex::new(state), store, printed: Notify::new() }
-    }
-
-    pub fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
-    }
-
-    /// Adds output to a live run. `is_end` completes it.
-    pub fn print(&self, run: RunId, stream: Stream, text: &str, is_end: bool) {
-        {
-            let mut state = self.state();
-            let (parts, is_complete) = state.output.entry(run).or_default();
-            let offset = parts.last().map_or(0, OutputPart::end);
-            if !text.is_empty() {
-                parts.push(OutputPart { offset, stream, bytes: text.as_bytes().to_vec() });
-            }
-            *is_complete = is_end;
-            if is_end && let Some(run) = state.live.get_mut(&run) {
-                (run.state, run.exit_code, run.finished_at) = (RunState::Succeeded, Some(0), Some(NOW + 5));
-            }
-        }
-        self.printed.notify_waiters();
-    }
-
-    fn page(&self, run: RunId, from: u64, bytes_max: u32) -> Option<LiveOutput> {
-        let state = self.state();
-        let live = state.live.get(&run)?;
-        let none = (Vec::new(), live.state.is_final());
-        let (parts, is_complete) = state.output.get(&run).unwrap_or(&none);
-        let mut page = Vec::new();
-        let mut room = bytes_max as usize;
-        for part in parts.iter().filter(|part| part.end() > from) {
-            if room == 0 {
-                break;
-            }
-            room = room.saturating_sub(part.bytes.len());
-            page.push(part.clone());
-        }
-        let next = page.last().map_or(from, OutputPart::end);
-        let is_last = parts.last().is_none_or(|last| last.end() <= next);
-        Some(LiveOutput { parts: page, next, is_complete: *is_complete && is_last })
-    }
-}
-
-/// Counts a waiting reader until it has its page or is dropped.
-struct Waiting<'a>(&'a TestEngine);
-
-impl Waiting<'_> {
-    fn new(engine: &TestEngine) -> Waiting<'_> {
-        engine.state().waiting += 1;
-        Waiting(engine)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.state().waiting -= 1;
-    }
-}
-
-/// A run with this state. `number` is also its instant, in seconds after `NOW`.
-pub fn run(number: u128, job: i64, state: RunState) -> Run {
-    let at = NOW.plus_secs(number as i64);
-    let has_started = !matches!(state, RunState::Queued | RunState::Staged | RunState::Skipped);
-    Run {
-        moved_from: None,
-        backfill_id: None,
-        key: None,
-        id: RunId::at(at, number),
-        job_id: JobId(job),
-        job_name: "job".into(),
-        job_revision: 1,
-        trigger: Trigger::Schedule,
-        retry_of: None,
-        scheduled_at: at,
-        attempt: 1,
-        state,
-        reason: None,
-        worker_id: has_started.then(|| WorkerId("worker-1".into())),
-        decided_at: None,
-        staged_at: None,
-        waits_for: None,
-        cpu_ms: None,
-        memory_peak_bytes: None,
-        secrets: Vec::new(),
-        image_digest: None,
-        started_at: has_started.then_some(at),
-        finished_at: state.is_final().then_some(at + 1),
-        exit_code: (state == RunState::Succeeded).then_some(0),
-        signal: None,
-        error: None,
-        output_bytes: 0,
-        output_truncated: false,
-        output_missing: None,
-        skipped_from: None,
-        skipped_count: None,
-        flow: None,
-        parameters: Default::default(),
-    }
-}
+use super::{CLUSTER, NOW, TestEngine, Waiting, named, refuse, run};
 
 #[async_trait]
-impl Engine for TestEngine {
+impl ClockApi for TestEngine {
     fn now(&self) -> Result<UnixMs, EngineError> {
         Ok(NOW + self.state().later_ms)
     }
@@ -193,11 +35,22 @@ impl Engine for TestEngine {
         self.now()
     }
 
-    async fn catch_up(&self) -> bool {
-        !self.state().is_behind
+    fn clock_wait(&self) -> Option<ClockWait> {
+        None
     }
 
-    async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError> {
+    fn forgiven_after(&self) -> Option<UnixMs> {
+        None
+    }
+
+    async fn forgive_clock(&self, _: UnixMs, _: Requester) -> Result<(), EngineError> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl JobsApi for TestEngine {
+    async fn change(&self, change: JobChange, asker: Requester) -> Result<Changed, EngineError> {
         let mut state = self.state();
         if let Some(trouble) = state.trouble.clone() {
             return Err(trouble);
@@ -223,7 +76,7 @@ impl Engine for TestEngine {
         }
     }
 
-    fn is_repeated(&self, asker: &Asker) -> bool {
+    fn is_repeated(&self, asker: &Requester) -> bool {
         self.state().ledger.has_made(&named(asker))
     }
 
@@ -266,9 +119,9 @@ impl Engine for TestEngine {
         Ok(search::folders(&state.ledger, &counts))
     }
 
-    async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
+    async fn set_folder(&self, path: String, folder: Folder, asker: Requester) -> Result<(), EngineError> {
         let value = (folder != Folder::default()).then(|| serde_json::to_string(&folder).unwrap().into());
-        let put = Command::Put { request: named(&asker), kind: FOLDER.into(), key: path.into(), value };
+        let put = Command::Put { request: named(&asker), kind: FOLDER.name.into(), key: path.into(), value };
         self.state().apply(put);
         Ok(())
     }
@@ -277,7 +130,61 @@ impl Engine for TestEngine {
         self.state().ledger.paused_by(name)
     }
 
-    async fn trigger(&self, job: JobId, _parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError> {
+    async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
+        let mut results = Vec::new();
+        for (spec, requester) in jobs {
+            results.push(self.change(JobChange::Create(spec), requester).await);
+        }
+        results
+    }
+
+    async fn spellings(&self, _: String) -> Spellings {
+        Spellings::default()
+    }
+
+    async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
+        // There is no index, so this reads all matching jobs.
+        let mut all: Vec<Job> = Vec::new();
+        loop {
+            let page = self.jobs(&sorting.filter, all.last().map(|job| job.id), PAGE_ROWS_MAX).await?;
+            all.extend(page.jobs);
+            if !page.has_more {
+                break;
+            }
+        }
+        let next_run = |job: &Job| {
+            if !job.spec.is_enabled || self.paused_by(&job.spec.name).is_some() {
+                return None;
+            }
+            JobFires::of(job).ok()?.next_after(sorting.as_of)
+        };
+        Ok(sorting.page_of(all, next_run))
+    }
+
+    fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
+        ids.iter().filter_map(|id| Some(self.job(*id)?.spec.name)).collect()
+    }
+
+    fn notification_rule(&self, id: JobId) -> Option<Rule> {
+        Rule::of(&[(None, self.job(id)?.spec.notify)])
+    }
+
+    fn edit_warnings(&self, _: &Job, _: Option<&JobSpec>) -> Vec<Warning> {
+        Vec::new()
+    }
+
+    fn policies(&self, _: Option<&str>) -> Vec<PolicyInfo> {
+        Vec::new()
+    }
+
+    async fn set_policy(&self, _: String, _: Policy, _: Requester) -> Result<(), EngineError> {
+        refuse("this server has no policies")
+    }
+}
+
+#[async_trait]
+impl RunsApi for TestEngine {
+    async fn trigger(&self, job: JobId, _parameters: BTreeMap<String, String>, asker: Requester) -> Result<Triggered, EngineError> {
         if let Some(trouble) = self.state().trouble.clone() {
             return Err(trouble);
         }
@@ -294,7 +201,7 @@ impl Engine for TestEngine {
         Ok(Triggered { run, is_new })
     }
 
-    async fn cancel(&self, id: RunId, _: Asker) -> Result<Run, EngineError> {
+    async fn cancel(&self, id: RunId, _: Requester) -> Result<Run, EngineError> {
         if let Some(trouble) = self.state().trouble.clone() {
             return Err(trouble);
         }
@@ -348,7 +255,10 @@ impl Engine for TestEngine {
         let _ = tokio::time::timeout(wait, printed).await;
         Ok(self.page(run, from, bytes_max))
     }
+}
 
+#[async_trait]
+impl WorkersApi for TestEngine {
     fn workers(&self) -> Vec<WorkerInfo> {
         vec![WorkerInfo {
             stay: Default::default(),
@@ -372,20 +282,20 @@ impl Engine for TestEngine {
         }]
     }
 
-    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, _: Asker) -> Result<(), EngineError> {
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("drain {worker} {is_drained}"));
         if worker.0 == "worker-1" { Ok(()) } else { Err(EngineError::NoSuchWorker) }
     }
 
-    async fn forget_worker(&self, worker: WorkerId, _: Asker) -> Result<(), EngineError> {
+    async fn forget_worker(&self, worker: WorkerId, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("forget {worker}"));
         Err(EngineError::Conflict("it may still be running".into()))
     }
 
-    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
+    async fn invite_worker(&self, invitation: Invitation, asker: Requester) -> Result<String, EngineError> {
         let value = Some(serde_json::to_string(&invitation).unwrap().into());
         let key = format!("hash for {}", invitation.worker).into();
-        self.state().apply(Command::Put { request: named(&asker), kind: INVITATION.into(), key, value });
+        self.state().apply(Command::Put { request: named(&asker), kind: INVITATION.name.into(), key, value });
         Ok("cflow_join_x".into())
     }
 
@@ -393,11 +303,30 @@ impl Engine for TestEngine {
         self.state().ledger.invitations_with_workers()
     }
 
-    async fn revoke_worker(&self, worker: WorkerId, _: Asker) -> Result<(), EngineError> {
+    async fn revoke_worker(&self, worker: WorkerId, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("revoke {worker}"));
         if worker.0 == "worker-1" { Ok(()) } else { Err(EngineError::NoSuchWorker) }
     }
 
+    fn container_warning(&self, _: &JobSpec) -> Option<Warning> {
+        None
+    }
+
+    async fn label_worker(&self, _: WorkerId, _: LabelChange, _: Requester) -> Result<(), EngineError> {
+        Err(EngineError::NoSuchWorker)
+    }
+
+    fn authorities(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    async fn revoke_only_worker(&self, _: WorkerId, _: Requester) -> Result<(), EngineError> {
+        Err(EngineError::NoSuchWorker)
+    }
+}
+
+#[async_trait]
+impl RightsApi for TestEngine {
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
         let state = self.state();
         if state.is_behind { Err(EngineError::NoLeader("a test asked for it".into())) } else { Ok(state.ledger.token(id)) }
@@ -407,30 +336,9 @@ impl Engine for TestEngine {
         self.state().ledger.tokens().map(|(id, token)| (id.to_owned(), token)).collect()
     }
 
-    async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
+    async fn put_token(&self, id: &str, token: Option<Token>, asker: Requester) -> Result<(), EngineError> {
         let value = token.map(|token| serde_json::to_string(&token).unwrap().into());
-        self.state().apply(Command::Put { request: named(&asker), kind: TOKEN.into(), key: id.into(), value });
-        Ok(())
-    }
-
-    fn notifications(&self) -> Notifications {
-        let ledger = self.state().ledger.clone();
-        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
-        Notifications { targets, announcements: ledger.announcements() }
-    }
-
-    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
-        let (kind, key, value) = match change {
-            NotificationsChange::Target { name, target } => (TARGET, name, target.map(|target| serde_json::to_string(&target).unwrap())),
-            NotificationsChange::DeleteUnnamed { name } => (TARGET, name, None),
-            NotificationsChange::Announcements(all) => (ANNOUNCEMENTS, String::new(), Some(serde_json::to_string(&all).unwrap())),
-        };
-        self.state().apply(Command::Put { request: named(&asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) });
-        Ok(())
-    }
-
-    async fn test_target(&self, name: &str, _: Asker) -> Result<(), EngineError> {
-        self.state().wishes.push(format!("test {name}"));
+        self.state().apply(Command::Put { request: named(&asker), kind: TOKEN.name.into(), key: id.into(), value });
         Ok(())
     }
 
@@ -438,9 +346,9 @@ impl Engine for TestEngine {
         Ok(self.state().ledger.access_rules().collect())
     }
 
-    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Requester) -> Result<(), EngineError> {
         let value = rule.map(|rule| serde_json::to_string(&rule).unwrap().into());
-        self.state().apply(Command::Put { request: named(&asker), kind: ACCESS.into(), key: name.into(), value });
+        self.state().apply(Command::Put { request: named(&asker), kind: ACCESS.name.into(), key: name.into(), value });
         Ok(())
     }
 
@@ -448,6 +356,69 @@ impl Engine for TestEngine {
         let state = self.state();
         let (number, hash) = state.ledger.audit_newest();
         AuditEnd { newest: (state.ledger.number(), number, hash.to_owned()), waiting: state.ledger.audit().collect() }
+    }
+
+    fn note_token_use(&self, _: &str, _: &Token) {}
+
+    async fn secrets(&self) -> Vec<SecretInfo> {
+        Vec::new()
+    }
+
+    async fn set_secret(&self, _: &str, _: Option<&str>, _: Requester) -> Result<(), EngineError> {
+        refuse("this server stores no secrets")
+    }
+
+    async fn workers_exposing(&self, _: String) -> Vec<WorkerId> {
+        Vec::new()
+    }
+
+    fn workers_with_file(&self, _: &str) -> Vec<WorkerId> {
+        Vec::new()
+    }
+
+    fn secrets_instead_of(&self, _: &JobSpec, _: &str) -> Option<Vec<String>> {
+        None
+    }
+}
+
+#[async_trait]
+impl NotificationsApi for TestEngine {
+    fn notifications(&self) -> Notifications {
+        let ledger = self.state().ledger.clone();
+        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
+        Notifications { targets, announcements: ledger.announcements() }
+    }
+
+    async fn change_notifications(&self, change: NotificationsChange, asker: Requester) -> Result<(), EngineError> {
+        let (kind, key, value) = match change {
+            NotificationsChange::Target { name, target } => {
+                (TARGET.name, name, target.map(|target| serde_json::to_string(&target).unwrap()))
+            }
+            NotificationsChange::DeleteUnnamed { name } => (TARGET.name, name, None),
+            NotificationsChange::Announcements(all) => (ANNOUNCEMENTS.name, String::new(), Some(serde_json::to_string(&all).unwrap())),
+        };
+        self.state().apply(Command::Put { request: named(&asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) });
+        Ok(())
+    }
+
+    async fn test_target(&self, name: &str, _: Requester) -> Result<(), EngineError> {
+        self.state().wishes.push(format!("test {name}"));
+        Ok(())
+    }
+
+    async fn deadlines(&self, _: DeadlineQuery) -> Vec<Deadline> {
+        Vec::new()
+    }
+
+    fn deadline(&self, _: JobId) -> Option<Deadline> {
+        None
+    }
+}
+
+#[async_trait]
+impl ClusterApi for TestEngine {
+    async fn catch_up(&self) -> bool {
+        !self.state().is_behind
     }
 
     fn cluster(&self) -> ClusterInfo {
@@ -490,29 +461,30 @@ impl Engine for TestEngine {
         Measures { is_leader: true, jobs: jobs.total, of_jobs: jobs.jobs.into_iter().map(of_job).collect(), ..Measures::default() }
     }
 
-    async fn add_member(&self, id: NodeId, address: String, _: Asker) -> Result<(), EngineError> {
+    async fn add_member(&self, id: NodeId, address: String, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("add {id} {address}"));
         self.state().member_trouble.clone().map_or(Ok(()), Err)
     }
 
-    async fn remove_member(&self, id: NodeId, _: Asker) -> Result<(), EngineError> {
+    async fn remove_member(&self, id: NodeId, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("remove {id}"));
         self.state().member_trouble.clone().map_or(Ok(()), Err)
     }
 
-    async fn forgive_clock(&self, _: UnixMs, _: Asker) -> Result<(), EngineError> {
-        Ok(())
-    }
-
-    async fn transfer_leadership(&self, to: Option<NodeId>, _: Asker) -> Result<(), EngineError> {
+    async fn transfer_leadership(&self, to: Option<NodeId>, _: Requester) -> Result<(), EngineError> {
         self.state().wishes.push(format!("transfer {to:?}"));
         self.state().member_trouble.clone().map_or(Ok(()), Err)
     }
-}
 
-fn named(asker: &Asker) -> Request {
-    match &asker.key {
-        Some(key) => Request { id: Uuid::new_v5(&CLUSTER.0, key.as_bytes()), is_named: true },
-        None => Request { id: Uuid::new_v4(), is_named: false },
+    fn hold(&self) -> Option<UnixMs> {
+        None
+    }
+
+    async fn resume(&self, _: Requester) -> Result<UnixMs, EngineError> {
+        refuse("the cluster is not on hold")
+    }
+
+    async fn begin_backup(&self, _: Requester) -> Result<BackupStart, EngineError> {
+        refuse("this server can't make backups")
     }
 }
