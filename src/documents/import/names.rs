@@ -17,17 +17,17 @@ const INTERPRETERS: &str = "sh bash dash ash zsh ksh perl python php ruby node j
 const WITH_SUBCOMMANDS: &str = "artisan rake rails manage django-admin console occ drush wp magento flask composer npm yarn pnpm make git \
     systemctl service invoke-rc.d docker podman docker-compose kubectl certbot apt apt-get dnf yum restic borg rclone aws zfs zpool btrfs \
     mailman gitlab-rake gitlab-backup";
-/// Programs that start another command: the words that call them, their options with a value, and whether a place precedes the command.
-const WRAPPERS: &[(&str, &str, Place)] = &[
-    ("nice|ionice|chrt|timeout|time|exec|nohup|setsid|chronic|cronic|eatmydata|run-one|npx|xargs", "-s --signal", Place::None),
-    ("sudo|doas|env|systemd-cat", "-u -g -C -t -p --user", Place::None),
-    ("bundle exec|poetry run|pipenv run|uv run", "", Place::None),
-    ("flock|chroot", "-w -E --timeout", Place::Unnamed),
-    ("ssh", "-i -p -o -l -F -J", Place::Named),
+/// Programs that start another command: the words that call them, their options with a value, and whether an operand precedes the command.
+const WRAPPERS: &[(&str, &str, LeadingOperand)] = &[
+    ("nice|ionice|chrt|timeout|time|exec|nohup|setsid|chronic|cronic|eatmydata|run-one|npx|xargs", "-s --signal", LeadingOperand::None),
+    ("sudo|doas|env|systemd-cat", "-u -g -C -t -p --user", LeadingOperand::None),
+    ("bundle exec|poetry run|pipenv run|uv run", "", LeadingOperand::None),
+    ("flock|chroot", "-w -E --timeout", LeadingOperand::Unnamed),
+    ("ssh", "-i -p -o -l -F -J", LeadingOperand::Named),
     (
         "docker exec|docker run|docker compose exec|docker compose run|docker-compose exec|docker-compose run|podman exec|podman run|kubectl exec",
         "-u -e -w -v -f -p -n -c -m --user --env --workdir --volume --file --name --network --env-file --mount --entrypoint --namespace",
-        Place::Named,
+        LeadingOperand::Named,
     ),
 ];
 /// Options of other programs that have a value.
@@ -39,7 +39,7 @@ const DEPTH_MAX: usize = 5;
 
 /// A word between a wrapper and its command, such as a lock file or a container.
 #[derive(Clone, Copy, PartialEq)]
-enum Place {
+enum LeadingOperand {
     None,
     Unnamed,
     Named,
@@ -84,12 +84,12 @@ fn of_words(words: &[&str], depth: usize) -> Option<String> {
     if depth == DEPTH_MAX {
         return Some(program);
     }
-    if let Some((place, command)) = wrapped(&program, arguments) {
+    if let Some((operand, command)) = wrapped(&program, arguments) {
         let inner = match command {
             [line] | ["-c", line] => of_line(line, depth + 1),
             _ => of_words(command, depth + 1),
         };
-        return joined([place, inner]).or(Some(program));
+        return joined([operand, inner]).or(Some(program));
     }
     let operands = operands(arguments, VALUE_OPTIONS);
     let name = match program.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
@@ -119,17 +119,18 @@ fn of_words(words: &[&str], depth: usize) -> Option<String> {
     name.or(Some(program))
 }
 
-/// The place and the command of a wrapper.
+/// The name in the leading operand of a wrapper, and its command.
 fn wrapped<'a>(program: &str, arguments: &'a [&'a str]) -> Option<(Option<String>, &'a [&'a str])> {
-    WRAPPERS.iter().find_map(|(calls, options, place)| {
+    WRAPPERS.iter().find_map(|(calls, options, leading)| {
         let rest = calls.split('|').find_map(|call| {
             let mut words = call.split(' ');
             words.next().filter(|first| *first == program)?;
             words.try_fold(operands(arguments, options), |rest, word| Some(operands(rest.strip_prefix(&[word])?, options)))
         })?;
-        let Some((name, command)) = rest.split_first().filter(|_| *place != Place::None) else { return Some((None, rest)) };
+        let Some((name, command)) = rest.split_first().filter(|_| *leading != LeadingOperand::None) else { return Some((None, rest)) };
         // A user precedes a host, and a tag follows an image.
-        let name = name.rsplit(['/', '@']).next().and_then(|name| part(name.split(':').next()?)).filter(|_| *place == Place::Named);
+        let name =
+            name.rsplit(['/', '@']).next().and_then(|name| part(name.split(':').next()?)).filter(|_| *leading == LeadingOperand::Named);
         Some((name, if command.first() == Some(&"-c") { command } else { operands(command, options) }))
     })
 }
