@@ -24,7 +24,7 @@ pub fn names<'a>(documents: &'a [Document], kind: &Kind) -> Vec<Cow<'a, str>> {
 }
 
 /// Whether a plan needs all locks, or all calendars: a document names one, or an existing job does.
-pub fn is_named(kind: &Kind, documents: &[Document], there: &There) -> bool {
+pub(crate) fn is_named(kind: &Kind, documents: &[Document], there: &There) -> bool {
     let mut all = documents.iter().map(|document| &document.fields).chain(there.values().filter_map(|thing| thing.as_object()));
     kind.is_shared() && all.any(|fields| named_shared(fields).iter().any(|(key, _)| *key == kind.key))
 }
@@ -36,8 +36,10 @@ pub fn granted_folders(document: &Document) -> impl Iterator<Item = &str> {
 }
 
 /// The kinds in the order in which to read them: jobs before what they name.
-pub fn kinds() -> impl Iterator<Item = &'static Kind> {
-    KINDS.iter().filter(|kind| !kind.is_shared()).chain(KINDS.iter().filter(|kind| kind.is_shared()))
+pub(crate) fn kinds() -> Vec<&'static Kind> {
+    let mut kinds: Vec<&Kind> = KINDS.iter().collect();
+    kinds.sort_by_key(|kind| kind.is_shared());
+    kinds
 }
 
 /// Adds an object in the form of the API.

@@ -1,6 +1,7 @@
 //! Documents describe the wanted state: jobs and settings. The client and the pages share this code, and add the IO. Pure.
 //!
 //! - `kinds` has the kinds of objects, and `settings` the rules for those that are not jobs. `fields` shortens fields and texts.
+//! - `apply` reads the existing objects, and takes the steps of a plan. The client and the pages each implement its trait `Server`.
 //! - `existing` says what to read from the server, and `names` matches it to the documents.
 //! - `plan` makes the steps, with the `changes` of their fields. `turns` orders them. `rehearsal` finds those that the server would refuse.
 //! - `ties` checks and ranks the steps of jobs that name other jobs, locks or calendars.
@@ -16,6 +17,7 @@
 //! - New jobs are created in the order of their documents, so their ids have that order. But a job comes after those that it names.
 //! - Changes of jobs by others since the plan was made are not overwritten.
 
+pub mod apply;
 pub mod calendars;
 pub mod changes;
 pub mod existing;
@@ -32,4 +34,4 @@ pub mod rehearsal;
 pub mod review;
 pub mod settings;
 pub mod ties;
-pub mod turns;
+mod turns;

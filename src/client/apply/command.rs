@@ -12,23 +12,25 @@ use crate::progress::Progress;
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::warnings::settings::target_broken;
+use chrono_flow_documents::apply::{Ending, StepResult, blocking, look_up, take_steps};
 use chrono_flow_documents::existing::{self, hide_known_secrets};
 use chrono_flow_documents::import::release_2;
 use chrono_flow_documents::kinds::{KINDS, Kind, World};
 use chrono_flow_documents::plan::{Action, Changes, Step};
-use chrono_flow_documents::turns::{self, Obstacles};
 use chrono_flow_documents::{review, ties};
 use chrono_flow_model::input::tree::{Document, Documents, Place};
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Code, Permit, Rights, Target, Warning};
 use chrono_flow_platform::os::compat::Old;
 
-use super::existing::{add_effects, compare, default_time_zone, look_up, policies, rehearsal, rights, sees_secrets};
+use super::existing::{add_effects, compare, default_time_zone, policies, rehearsal, rights, sees_secrets};
 use super::files;
 use super::foresee::Foreseen;
-use super::send::{self, Hear};
+use super::server::{ByHttp, DryRun};
 use super::summary::Summary;
 use super::{timers, twins};
+
+const NOTHING_DELETED: &str = "note: nothing is deleted, because not all documents could be applied";
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     // The line of progress would overwrite what the user types.
@@ -37,7 +39,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let mut documents = files::read(&command.files, !command.prune.is_empty())?;
     drop(reading);
     let progress = Progress::waiting("Reading the present state from the server");
-    let there = look_up(api, &documents.read, !command.prune.is_empty())?;
+    let there = blocking(look_up(&ByHttp::new(api, command), &documents.read))?;
     hide_known_secrets(&mut documents.read, &there, |question| compare(api, &question));
     let who = api.get("/whoami")?.read()?;
     let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets: sees_secrets(&who) };
@@ -71,13 +73,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
         let mut rehearsal = rehearsal(api, who, &plan.steps, &there, command.dry_run)?;
         rehearsal.policies = policies;
         let mut rehearsed = Summary { is_dry_run: true, ..told.clone() };
-        carry_out(screen, &mut plan, &mut rehearsed, |steps, hear| {
-            for (index, step) in steps.iter().enumerate() {
-                let refusal = step.known_job().and_then(|(job, _)| refusals.get(&job).cloned());
-                let rehearsed = rehearsal.take(step).map_err(Failure::Failed).and_then(|()| foreseen.check(step));
-                hear(index, rehearsed.and(refusal.map_or(Ok(0), Err)));
-            }
-        });
+        carry_out(ByHttp::rehearsing(api, command, DryRun { rehearsal, foreseen, refusals }), screen, &mut plan, &mut rehearsed);
         if command.all_or_nothing && rehearsed.failed > 0 {
             rehearsed.hold_back();
         }
@@ -94,7 +90,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     }
     // The plan comes before the progress. If the reader has closed the pipe, the changes are still made.
     let _ = screen.flush();
-    carry_out(screen, &mut plan, &mut told, |steps, hear| send::turn(api, steps, command.force, hear));
+    carry_out(ByHttp::new(api, command), screen, &mut plan, &mut told);
     if !told.has_lost_server {
         timers::warn_of_broken_hooks(api, &plan.steps);
     }
@@ -146,54 +142,30 @@ fn keep(steps: &mut Vec<Step>) {
     let before = steps.len();
     steps.retain(|step| !step.is_pruning());
     if steps.len() < before {
-        note("note: nothing is deleted, because not all documents could be applied");
+        note(NOTHING_DELETED);
     }
 }
 
-/// Passes the steps to `take`, turn by turn. A dry run goes the same way, so that it has the same result.
-fn carry_out(screen: &Screen, plan: &mut Changes, told: &mut Summary, mut take: impl FnMut(&[&Step], Hear)) {
-    let mut obstacles = Obstacles::new(plan.unguarded.clone());
-    let mut has_deleted = false;
-    for turn in turns::of(&mut plan.steps) {
-        if turn[0].is_pruning() && !std::mem::replace(&mut has_deleted, true) && told.failed > 0 {
-            return note("note: nothing is deleted, because not all documents could be applied");
-        }
-        // A flow can have a thousand turns, and each would wait for the server again.
-        if told.has_lost_server && turn[0].rank != (0, 0) || told.stops_at_failure && told.failed > 0 {
-            told.untried += turn.len();
-            continue;
-        }
-        let mut outcomes: Vec<_> = turn.iter().map(|step| obstacles.check(step).err().map(|why| Err(Failure::Failed(why)))).collect();
-        let (places, free): (Vec<usize>, Vec<&Step>) = turn.iter().enumerate().filter(|(place, _)| outcomes[*place].is_none()).unzip();
-        let progress = (!told.is_dry_run).then(|| Progress::counting(free.len(), doing(&turn[0])));
-        take(&free, &mut |index, outcome| {
-            progress.iter().for_each(Progress::advance);
-            outcomes[places[index]] = Some(outcome);
-        });
-        drop(progress);
-        for (step, outcome) in turn.iter().zip(outcomes) {
-            let Some(outcome) = outcome else {
+/// Takes the steps, and counts and shows their results. A dry run goes the same way, so that it has the same result.
+fn carry_out(mut server: ByHttp, screen: &Screen, plan: &mut Changes, told: &mut Summary) {
+    let report = |step: &Step, result| {
+        let outcome = match result {
+            StepResult::Done(pending) => Ok(pending),
+            StepResult::Failed(failure) => Err(failure),
+            StepResult::Blocked(why) => Err(Failure::Failed(why)),
+            StepResult::Untried => {
                 told.untried += 1;
-                continue;
-            };
-            if outcome.is_err() {
-                obstacles.note_failure(step);
+                return;
             }
-            if let (true, Err(failure)) = (told.add(step, &outcome), outcome) {
-                let place = step.place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();
-                screen.complain_about(&format!("{place}{} `{}`", step.kind.noun, step.name), &failure);
-            }
+        };
+        let is_shown = told.add(step, &outcome);
+        if is_shown && let Err(failure) = outcome {
+            let place = step.place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();
+            screen.complain_about(&format!("{place}{} `{}`", step.kind.noun, step.name), &failure);
         }
-    }
-}
-
-/// Describes the turn that begins with this step.
-fn doing(step: &Step) -> &'static str {
-    match step.action {
-        _ if !step.kind.is_job() => "Applying the settings",
-        Action::Create => "Creating jobs",
-        Action::Change => "Changing jobs",
-        Action::Delete => "Deleting jobs",
+    };
+    if blocking(take_steps(&mut server, &mut plan.steps, &plan.unguarded, report)) == Ending::BeforeDeletions {
+        note(NOTHING_DELETED);
     }
 }
 

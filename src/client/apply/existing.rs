@@ -33,37 +33,49 @@ const LOOK_UPS_MAX: usize = 200;
 /// The moves of a job are read up to this number of its runs.
 const RUNS_READ: usize = 100;
 
-/// Reads the existing objects for the documents. With pruning, reads all that it can delete. If they name other
-/// jobs, or may be lines of an earlier import, all jobs.
-pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<There, Failure> {
-    let mut there = There::new();
-    let names_others =
-        |document: &Document| !linked_jobs(&document.fields).is_empty() || existing::granted_folders(document).next().is_some();
-    let has_links = documents.iter().any(names_others);
-    for kind in existing::kinds() {
-        let names = existing::names(documents, kind);
-        let needs_others = is_pruning && (kind.is_job() || kind.is_pruned_with_jobs()) || has_links && kind.is_job();
-        if names.is_empty() && !needs_others && !existing::is_named(kind, documents, &there) {
-            continue;
-        }
-        // Only the list shows whether a name exists in another Unicode form.
-        if kind.is_job() && !is_pruning && !has_links && names.len() <= LOOK_UPS_MAX && names.iter().all(|name| name.is_ascii()) {
-            let mut failure = None;
-            let read = |api: &Api, name: &Cow<str>| api.get(kind.path(name))?.read();
-            many::each(api, &names, read, |_, outcome| match outcome {
-                Ok(job) => existing::add(&mut there, kind, job),
-                Err(absent) if absent.is("no_such_job") => {}
-                Err(other) => failure = Some(other),
-            });
-            failure.map_or(Ok(()), Err)?;
-            let is_tied = there.values().filter_map(|job| job.as_object()).any(|job| !linked_jobs(job).is_empty());
-            if !is_tied && !documents.iter().any(|document| release_2::may_exist(document, &there)) {
-                continue;
-            }
-        }
-        list(api, kind, None, |thing| existing::add(&mut there, kind, thing))?;
+/// Adds the jobs of the documents. Adds all jobs if the plan may depend on some that have no document.
+pub fn add_jobs(api: &Api, documents: &[Document], there: &mut There) -> Result<(), Failure> {
+    let kind = Kind::job();
+    if documents.iter().any(names_other_jobs) {
+        return add_all(api, kind, there);
     }
-    Ok(there)
+    let names = existing::names(documents, kind);
+    if names.is_empty() {
+        return Ok(());
+    }
+    // Only the list shows whether a name exists in another Unicode form.
+    if names.len() > LOOK_UPS_MAX || !names.iter().all(|name| name.is_ascii()) {
+        return add_all(api, kind, there);
+    }
+    add_jobs_by_name(api, &names, there)?;
+    let is_tied = there.values().filter_map(|job| job.as_object()).any(|job| !linked_jobs(job).is_empty());
+    // An earlier import may have given another name to the same line of a crontab.
+    if is_tied || documents.iter().any(|document| release_2::may_exist(document, there)) {
+        return add_all(api, kind, there);
+    }
+    Ok(())
+}
+
+/// The folder in a grant counts too, because the plan warns if it is the name of a job.
+fn names_other_jobs(document: &Document) -> bool {
+    !linked_jobs(&document.fields).is_empty() || existing::granted_folders(document).next().is_some()
+}
+
+fn add_jobs_by_name(api: &Api, names: &[Cow<str>], there: &mut There) -> Result<(), Failure> {
+    let kind = Kind::job();
+    let mut result = Ok(());
+    let read = |api: &Api, name: &Cow<str>| api.get(kind.path(name))?.read();
+    many::each(api, names, read, |_, outcome| match outcome {
+        Ok(job) => existing::add(there, kind, job),
+        Err(absent) if absent.is("no_such_job") => {}
+        Err(other) => result = Err(other),
+    });
+    result
+}
+
+/// Adds all objects of a kind.
+pub fn add_all(api: &Api, kind: &Kind, there: &mut There) -> Result<(), Failure> {
+    list(api, kind, None, |thing| existing::add(there, kind, thing))
 }
 
 /// Reads all objects of a kind, or those in a folder.

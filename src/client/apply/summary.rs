@@ -38,7 +38,7 @@ pub struct Summary {
     pub has_lost_server: bool,
     pub pending: u64,
     pub warnings: Vec<Value>,
-    /// With `--all-or-nothing`, no turn begins after a failure.
+    /// Whether these are real changes with `--all-or-nothing`, where no turn begins after a failure.
     pub stops_at_failure: bool,
 }
 

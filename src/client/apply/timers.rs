@@ -14,7 +14,7 @@ use chrono_flow_documents::plan::{Action, Changes, Step};
 use chrono_flow_model::hooks::{Hook, HookInfo};
 use chrono_flow_model::{JobId, JobSpec};
 
-use super::existing::list;
+use super::existing::{add_all, list};
 
 /// Adds the losses to the plan. Returns the refusal that each changed job would get.
 pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<JobId, Failure>, Failure> {
@@ -51,7 +51,7 @@ pub fn with_hooks<'a>(api: &Api, steps: &[Step], there: &'a There) -> Cow<'a, Th
         hooks.retain(|hook| hook[field!(Hook, job)].as_str().is_some_and(|job| there.contains_key(&(Kind::job().key, job.to_owned()))));
         let mut all = (!hooks.is_empty()).then(|| there.clone())?;
         hooks.into_iter().for_each(|hook| existing::add(&mut all, kind, hook));
-        list(api, Kind::job(), None, |job| existing::add(&mut all, Kind::job(), job)).ok()?;
+        add_all(api, Kind::job(), &mut all).ok()?;
         Some(all)
     };
     steps.iter().any(is_risky).then(read).flatten().map_or(Cow::Borrowed(there), Cow::Owned)

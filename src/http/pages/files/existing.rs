@@ -1,5 +1,6 @@
 //! Reads the objects that the caller may see, in the form of the API.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use serde_json::{Value, json};
@@ -58,35 +59,39 @@ pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -
     }))
 }
 
-/// Reads the existing objects for the documents.
-pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There, Problem> {
-    let (mut there, mut bytes) = (There::new(), 0);
-    for kind in existing::kinds() {
-        let (mut things, mut names) = (Vec::new(), HashSet::new());
-        let others = if kind.is_job() { other_jobs(context, documents).await } else { Vec::new() };
-        for name in existing::names(documents, kind).into_iter().chain(others.into_iter().map(Into::into)) {
-            if !kind.is_job() {
-                names.insert(context.engine.folder_meant(&name).await);
-            } else if let Some(found) = context.engine.job_named(&context.engine.job_meant(&name).await) {
-                let thing = job(context, &found);
-                bytes += thing.as_object().map_or(0, size);
-                if bytes > PAGE_BYTES_MAX {
-                    let why = format!(
-                        "the jobs with these names have more than {PAGE_BYTES_MAX} bytes. Split the text, or use `chrono-flow apply`"
-                    );
-                    return Err(Problem::unprocessable("invalid_value", why));
-                }
-                things.push(thing);
-                tokio::task::coop::consume_budget().await;
-            }
-        }
-        if !names.is_empty() || kind.key == HOOK || existing::is_named(kind, documents, &there) {
-            things = settings(context, kind, |path| kind.is_pruned_with_jobs() || names.contains(path)).await?.unwrap_or_default();
-        }
-        things.into_iter().for_each(|thing| existing::add(&mut there, kind, thing));
+/// Adds the objects of a kind other than jobs. Of folders, it adds only those with these names.
+pub async fn add_settings(context: &Context, kind: &Kind, names: &[Cow<'_, str>], there: &mut There) -> Result<(), Problem> {
+    let mut paths = HashSet::new();
+    for name in names {
+        paths.insert(context.engine.folder_meant(name).await);
     }
-    add_flows(context, documents, &mut there).await;
-    Ok(there)
+    let things = settings(context, kind, |path| kind.is_pruned_with_jobs() || paths.contains(path)).await?;
+    for thing in things.unwrap_or_default() {
+        existing::add(there, kind, thing);
+    }
+    Ok(())
+}
+
+/// Adds the jobs of the documents, and those that matter for warnings. Never reads all jobs, because a request has limited memory.
+pub async fn add_jobs(context: &Context, documents: &[Document], there: &mut There) -> Result<(), Problem> {
+    let mut names = existing::names(documents, Kind::job());
+    for other in other_jobs(context, documents).await {
+        names.push(other.into());
+    }
+    let mut bytes = 0;
+    for name in names {
+        let Some(found) = context.engine.job_named(&context.engine.job_meant(&name).await) else { continue };
+        let thing = job(context, &found);
+        bytes += thing.as_object().map_or(0, size);
+        if bytes > PAGE_BYTES_MAX {
+            let why =
+                format!("the jobs with these names have more than {PAGE_BYTES_MAX} bytes. Split the text, or use `chrono-flow apply`");
+            return Err(Problem::unprocessable("invalid_value", why));
+        }
+        existing::add(there, Kind::job(), thing);
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(())
 }
 
 /// The names of jobs that have no document, but matter for warnings: those from the import of release 2, and folders in grants.
@@ -104,7 +109,7 @@ async fn other_jobs(context: &Context, documents: &[Document]) -> Vec<String> {
 }
 
 /// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only a few of their fields.
-async fn add_flows(context: &Context, documents: &[Document], there: &mut There) {
+pub async fn add_flows(context: &Context, documents: &[Document], there: &mut There) {
     let (engine, kind, mut seen) = (&context.engine, Kind::job(), HashSet::new());
     let own = there.keys().filter(|(key, _)| *key == kind.key).map(|(_, name)| name.clone());
     let names: HashSet<String> = own.chain(documents.iter().flat_map(|document| linked_jobs(&document.fields))).collect();

@@ -28,7 +28,7 @@ use chrono_flow_platform::os::team_threads;
 use chrono_flow_ui::pages::files::import::{self, Stage};
 
 use super::time_limit::in_time;
-use super::{apply, existing};
+use super::{existing, save, server};
 
 /// `GET /ui/import`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -52,7 +52,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     }
     // In its own task, so that a closed tab does not stop it halfway.
     let own = context.clone();
-    let applying = team_threads::spawn(async move { (apply::all(&own, &mut preview.steps).await, preview) });
+    let applying = team_threads::spawn(async move { (server::take_steps(&own, &mut preview.steps).await, preview) });
     let (outcomes, preview) = applying.await.map_err(Problem::internal)?;
     show(&context, &request, StatusCode::OK, &preview.pasted, &Stage::Applied { preview: &preview, outcomes: &outcomes })
 }
@@ -81,7 +81,7 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
     if !context.engine.catch_up().await {
         return Err(Problem::unavailable("there is no plan, because this controller has no contact with a leader. Try again soon"));
     }
-    let there = existing::look_up(context, &read.documents.read).await?;
+    let there = server::look_up(context, &read.documents.read).await?;
     // The guard shows the stored secrets only to admins, so others learn nothing from this.
     hide_known_secrets(&mut read.documents.read, &there, |question| targets::same_secrets(context, question).unwrap_or_default());
     let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
@@ -98,7 +98,7 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
             row.notes.extend(notes_of_server(context, spec).await);
         }
         if step.kind.key == CALENDAR && step.action == Action::Change {
-            let found = apply::set_calendar(context, step, true).await?;
+            let found = save::set_calendar(context, step, true).await?;
             row.notes = effects(&found.skipped, &found.kept, &found.renumbered, found.has_more);
         }
     }

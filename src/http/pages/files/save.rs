@@ -1,7 +1,6 @@
 //! Takes the steps of a plan, with the checks and the audit of the API.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
 use tokio::time::Instant;
@@ -14,56 +13,41 @@ use crate::message::problem::Problem;
 use crate::message::{job_json, json};
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::fields::field;
+use chrono_flow_documents::apply::StepResult;
 use chrono_flow_documents::kinds::{CALENDAR, HOOK, LOCK};
 use chrono_flow_documents::plan::Step;
-use chrono_flow_documents::preview::Outcome;
-use chrono_flow_documents::turns::{self, Obstacles};
 use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError, JobChange};
 use chrono_flow_model::{AccessRule, Folder, JobId};
 
-/// After this time, no further step begins. Proxies often give up after a minute.
-const APPLYING_MAX: Duration = Duration::from_secs(30);
 const STEPS_AT_ONCE: usize = 64;
 
-/// Returns one outcome for each step. The steps are in the order of their turns.
-pub async fn all(context: &Arc<Context>, steps: &mut [Step]) -> Vec<Outcome> {
-    let (until, mut obstacles, mut outcomes) = (Instant::now() + APPLYING_MAX, Obstacles::new(Vec::new()), Vec::new());
-    let turns: Vec<&[Step]> = turns::of(steps).collect();
-    for turn in turns {
-        let checks: Vec<_> = turn.iter().map(|step| obstacles.check(step)).collect();
-        let free: Vec<&Step> = turn.iter().zip(&checks).filter(|(_, check)| check.is_ok()).map(|(step, _)| step).collect();
-        let mut taken = take(context, &free, until).await.into_iter();
-        for (step, check) in turn.iter().zip(checks) {
-            let outcome = check.map_or_else(Outcome::Failed, |()| taken.next().unwrap_or(Outcome::Untried));
-            if !matches!(outcome, Outcome::Done { .. }) {
-                obstacles.note_failure(step);
-            }
-            outcomes.push(outcome);
-        }
-    }
-    outcomes
+/// The id of a saved job, or the key that the server has created for a webhook or a hook.
+pub struct Saved {
+    pub job: Option<JobId>,
+    pub signing_key: Option<String>,
 }
 
-/// Takes the steps of one turn.
-async fn take(context: &Arc<Context>, steps: &[&Step], until: Instant) -> Vec<Outcome> {
-    let failed = |problem: Problem| Outcome::Failed(problem.detail);
-    if steps.first().is_some_and(|step| step.creates_job()) && Instant::now() < until {
+impl Saved {
+    fn job(id: JobId) -> Saved {
+        Saved { job: Some(id), signing_key: None }
+    }
+}
+
+/// Takes the steps of one turn: new jobs in one batch, all others in parallel. No step begins after `until`.
+pub async fn turn(context: &Arc<Context>, steps: &[&Step], until: Instant) -> Vec<StepResult<Saved, Problem>> {
+    if steps[0].creates_job() && Instant::now() < until {
         let created = batch::create_all(context, steps.iter().map(|step| step.named_fields()).collect(), None).await;
         let created = created.unwrap_or_else(|problem| vec![Err(problem); steps.len()]);
-        return created.into_iter().map(|id| id.map_or_else(failed, job_done)).collect();
+        return created.into_iter().map(|id| id.map(Saved::job).into()).collect();
     }
     let mut taking = Vec::new();
     for step in steps {
-        taking.push(async move { if Instant::now() < until { one(context, step).await.unwrap_or_else(failed) } else { Outcome::Untried } });
+        taking.push(async move { if Instant::now() < until { one(context, step).await.into() } else { StepResult::Untried } });
     }
     futures::stream::iter(taking).buffered(STEPS_AT_ONCE).collect().await
 }
 
-fn job_done(id: JobId) -> Outcome {
-    Outcome::Done { job: Some(id), signing_key: None }
-}
-
-async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
+async fn one(context: &Context, step: &Step) -> Result<Saved, Problem> {
     let (name, fields, now, mut signing_key) = (step.name.as_str(), step.fields.clone(), context.present(), None);
     match step.kind.key {
         "target" => signing_key = targets::set(context, name, json::read(fields, &now)?).await?.1,
@@ -78,9 +62,9 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
             let old = if step.patch_beside_pause().is_some() { old } else { old.with_pause(folder.pause, false) };
             folders::save(context, &path, Folder { notify: folder.notify, ..old }, step.policy(), context.caller.requester(None)).await?;
         }
-        _ => return change_job(context, step).await.map(job_done),
+        _ => return change_job(context, step).await.map(Saved::job),
     }
-    Ok(Outcome::Done { job: None, signing_key })
+    Ok(Saved { job: None, signing_key })
 }
 
 pub async fn set_calendar(context: &Context, step: &Step, is_dry_run: bool) -> Result<CalendarEffects, Problem> {
