@@ -1,7 +1,8 @@
 //! `chrono-flow apply`, `check`, `schema` and `export`: the IO around `chrono_flow_documents`.
 //!
 //! - `command`, `check` and `export` are the commands.
-//! - `files` reads the documents. `server` is the trait `Server` over HTTP: `existing` reads the objects for it, and `send` sends the steps.
+//! - `files` reads the documents.
+//! - `server` is the trait `Server` over HTTP: `existing` reads the objects for it, and `send` sends the steps.
 //! - `summary` counts the results, and `report` limits the messages. `timers` finds the steps that need `--force`.
 //! - `twins` finds the new jobs that would run beside an old copy. `foresee` asks the server before a dry run.
 //!
