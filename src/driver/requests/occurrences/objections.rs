@@ -43,15 +43,15 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             "the history does not say which parameters this manual run was given",
             "Start a new run with the right values: chrono-flow job run JOB -p NAME=VALUE",
         ),
-        Objection::ValueGone(step, name) => FlowError::new(
+        Objection::ValueGone { step, parameter } => FlowError::new(
             "values_gone",
-            format!("earlier steps may have written a value for `{name}`, which is no longer kept, and this step has that parameter"),
+            format!("earlier steps may have written a value for `{parameter}`, which is no longer kept, and this step has that parameter"),
             REPEAT_ALL,
         )
         .about(vec![step]),
-        Objection::ValueForeign(step, name) => FlowError::new(
+        Objection::ValueForeign { step, parameter } => FlowError::new(
             "value_refused",
-            format!("steps of another folder could write `{name}`, which this step did not get before it left them"),
+            format!("steps of another folder could write `{parameter}`, which this step did not get before it left them"),
             REPEAT_ALL,
         )
         .about(vec![step]),
@@ -60,16 +60,16 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
             format!("the target `{target}` starts this job, and the variables of its message are not kept"),
             "To run it without a message: chrono-flow run again RUN",
         ),
-        Objection::ValueMissing(step, name) => {
+        Objection::ValueMissing { step, parameter } => {
             let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
-            FlowError::new("value_missing", format!("a later step needs a value for `{name}`"), advice).at("values").about(vec![step])
+            FlowError::new("value_missing", format!("a later step needs a value for `{parameter}`"), advice).at("values").about(vec![step])
         }
-        Objection::ValueRefused(step, refusal) => {
+        Objection::ValueRefused { step, refusal } => {
             FlowError::new("invalid_value", format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
                 .at(format!("values.{}", refusal.name))
                 .about(vec![step])
         }
-        Objection::ValueOutdated(step, refusal) => FlowError::new(
+        Objection::ValueOutdated { step, refusal } => FlowError::new(
             "value_refused",
             format!("{refusal}. That is today's rule of the job"),
             "Change the rule, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE",
@@ -94,7 +94,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::IsPart => {
             FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
         }
-        Objection::Drained(step, worker) => FlowError::new(
+        Objection::Drained { step, worker } => FlowError::new(
             "worker_drained",
             format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
             "Undo the drain, or mark the step as done",

@@ -1,0 +1,98 @@
+//! Turns a request into the action of the ledger, which names its steps.
+
+use chrono_flow_ledger::RepairAction;
+use chrono_flow_model::{JobId, OccurrenceResult, OnWorkerLost, Reason, RepairRequest, Run, Verdict};
+
+use super::plan::Objection;
+use super::planner::Planner;
+
+impl Planner<'_> {
+    pub(super) fn action_for(&self, run: &Run, asked: RepairRequest, author: &str) -> Result<RepairAction, Objection> {
+        match asked {
+            RepairRequest::Repeat => Ok(self.whole_repeat()),
+            RepairRequest::RepeatFrom(jobs) if jobs.contains(&self.root.job_id) => Ok(self.whole_repeat()),
+            RepairRequest::RepeatFrom(jobs) => Ok(RepairAction::RepeatFrom(jobs)),
+            RepairRequest::RepeatOnly(jobs) => Ok(RepairAction::RepeatOnly(jobs)),
+            RepairRequest::RepeatRest => self.repeat_of_rest(),
+            RepairRequest::MarkDone { steps, reason, values } => {
+                let jobs = self.steps_to_mark(run, steps)?;
+                Ok(RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values })
+            }
+        }
+    }
+
+    /// The one action that stands for a repeat of everything.
+    pub(super) fn whole_repeat(&self) -> RepairAction {
+        RepairAction::RepeatFrom(vec![self.root.job_id])
+    }
+
+    /// The action that runs only the work that is left.
+    fn repeat_of_rest(&self) -> Result<RepairAction, Objection> {
+        let root = self.root;
+        if !root.verdict().has_work_left() {
+            return Err(Objection::NoRest);
+        }
+        if root.result == OccurrenceResult::Unknown {
+            return Err(Objection::StepsUnknown);
+        }
+        // Without a flow, no step or part is done. So the rest is all of it.
+        if root.flow_id.is_none() {
+            return Ok(self.whole_repeat());
+        }
+        let mut left: Vec<JobId> = root.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id).collect();
+        // A fan-out without later steps lists no steps.
+        if left.is_empty() {
+            left.push(root.job_id);
+        }
+        Ok(RepairAction::RepeatRest(left))
+    }
+
+    /// The steps that the request names, or else that of its run.
+    fn steps_to_mark(&self, run: &Run, named: Vec<JobId>) -> Result<Vec<JobId>, Objection> {
+        if run.is_part() {
+            return Err(Objection::IsPart);
+        }
+        // The history lacks the result of a later step. Only a whole repeat makes such a flow done.
+        if self.root.result == OccurrenceResult::Unknown && self.root.step.is_some() {
+            return Err(Objection::StepsUnknown);
+        }
+        let jobs = if named.is_empty() { vec![run.job_id] } else { named };
+        for job in &jobs {
+            self.check_has_work_to_mark(*job)?;
+            self.check_has_stopped(*job)?;
+        }
+        Ok(jobs)
+    }
+
+    fn check_has_work_to_mark(&self, job: JobId) -> Result<(), Objection> {
+        let Some(occurrence) = self.family.of(job) else { return Ok(()) };
+        // Idle work counts as done, but can be marked: the poll found no file, and somebody has loaded it by hand.
+        let is_idle = self.counted_run(job).is_some_and(Run::is_idle);
+        if is_idle || occurrence.verdict() == Verdict::AFTER_IDLE {
+            return Ok(());
+        }
+        if occurrence.verdict().has_work_left() && !self.is_done(job) {
+            return Ok(());
+        }
+        let later_steps = self.family.occurrences.iter().filter(|step| step.job_id != self.root.job_id);
+        let left = later_steps.filter(|step| step.verdict().has_work_left());
+        Err(Objection::DoneAlready(left.map(|step| step.job_name.clone()).collect()))
+    }
+
+    /// With `on_worker_lost: wait`, a command goes on when its worker loses contact. After a mark, `mail` would start while `load`
+    /// still runs there.
+    fn check_has_stopped(&self, job: JobId) -> Result<(), Objection> {
+        let outlives_lease = self.ledger.packed_job(job).is_some_and(|job| job.head().on_worker_lost == OnWorkerLost::Wait);
+        if !outlives_lease {
+            return Ok(());
+        }
+        for run in self.family.runs.iter().filter(|run| run.job_id == job && run.reason == Some(Reason::WorkerLost)) {
+            let Some(worker) = &run.worker_id else { continue };
+            let is_silent = self.ledger.ended_sessions().any(|session| session.worker == *worker);
+            if is_silent {
+                return Err(Objection::MayStillRun(worker.clone()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,88 @@
+//! Plans a repeat or a mark, or refuses it (PROTOCOL K4). Pure.
+//!
+//! A repair opens one more round of a flow. A whole repeat gets a new flow, with today's edges. Any other repair goes on in the flow
+//! that gave the result. If the ledger has forgotten that flow, the plan rebuilds it from the history. The planner never guesses: if the
+//! record lacks a step or a value that the repair needs, it refuses.
+//!
+//! [`Planner::plan`] names the steps in their order. The user sees only the first objection, so that order is a part of the API.
+//!
+//! - `planner`: the input, and simple questions about it. `plan`: the output, which is a plan or an objection.
+//! - `action` turns the request into an action. `draft` finds its flow, and selects the steps.
+//! - `checks` has the refusals that protect work, and `values` those about parameters.
+//! - `past` rebuilds the parts and values of a forgotten flow. `request_keys` finds the idempotency keys that a timer keeps.
+//! - `notes` lists the steps and values that may surprise the user. They refuse nothing.
+//!
+//! In the examples, `extract`, `load` and `mail` are the steps of one flow, in this order.
+
+mod action;
+mod checks;
+mod draft;
+mod notes;
+mod past;
+mod plan;
+mod planner;
+mod request_keys;
+mod values;
+
+use std::collections::BTreeMap;
+
+use chrono_flow_ledger::{PastFlow, Repair, RepairAction, Request};
+use chrono_flow_model::{RepairRequest, Run};
+
+pub use checks::drained_after_failure;
+use draft::{Draft, Source};
+pub use plan::{Objection, RepairPlan};
+pub use planner::Planner;
+
+impl Planner<'_> {
+    /// `run` is the one that the request names. The caller adds what needs more reads of the database: `Repair::overtaken`,
+    /// `Repair::defaults` and `RepairPlan::old_defaults`.
+    pub fn plan(&self, run: &Run, asked: RepairRequest, request: Request, author: &str) -> Result<RepairPlan, Objection> {
+        self.check_occurrence(run, &asked)?;
+        let action = self.action_for(run, asked, author)?;
+        self.check_action(&action)?;
+        let draft = self.draft(action, request)?;
+        self.check_old_edges(&draft)?;
+        self.check_steps_after_mark(&draft)?;
+
+        let past = match draft.source {
+            Source::Ledger => None,
+            Source::History | Source::TodaysEdges => Some(self.past_flow(&draft)?),
+        };
+        let defaulted = if let RepairAction::MarkDone { values, .. } = &draft.action {
+            self.check_values_of_mark(&draft, past.as_ref(), values)?
+        } else {
+            self.check_drained_workers(&draft)?;
+            self.check_old_values(&draft, past.as_ref())?;
+            self.added_parameters(&draft)
+        };
+
+        Ok(RepairPlan {
+            run: run.id,
+            flow: draft.id,
+            root: self.root.clone(),
+            selected: self.selected_steps(&draft),
+            stale: self.stale_steps(&draft),
+            paused: self.paused_steps(&draft),
+            reused: self.reused_values(&draft, past.as_ref()),
+            defaulted,
+            old_defaults: Vec::new(),
+            undone_by: self.steps_that_may_have_undone_work(&draft),
+            command: Some(self.command(draft, past, request)),
+        })
+    }
+
+    fn command(&self, draft: Draft, past: Option<PastFlow>, request: Request) -> Repair {
+        Repair {
+            at: self.now,
+            request,
+            flow: draft.id,
+            action: draft.action,
+            past,
+            checked_at: Some(self.ledger.applied()),
+            overtaken: Vec::new(),
+            request_keys: request_keys::kept(self.ledger, &self.family.runs),
+            defaults: BTreeMap::new(),
+        }
+    }
+}
