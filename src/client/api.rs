@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::cli::SERVER_DEFAULT;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::jobs::spec::url_without_secrets;
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_platform::net::{self, Cause, Request};
@@ -194,7 +195,7 @@ impl Api {
 
     /// Deletes an object. If an earlier attempt may have deleted it, the error `gone` counts as success. Returns the body of the response,
     /// which may be empty.
-    pub fn delete(&self, path: String, gone: &str) -> Result<String, Failure> {
+    pub fn delete(&self, path: String, gone: ErrorCode) -> Result<String, Failure> {
         let ask = Ask { method: "DELETE", ..Ask::get(path) };
         let mut is_repeated = false;
         match self.open_noting(&ask, &mut is_repeated) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use chrono_flow_api::views::problem::ProblemView;
 use chrono_flow_model::text::{is_deceptive, visible};
-use chrono_flow_model::{JobId, On};
+use chrono_flow_model::{ErrorCode, JobId, On};
 
 /// How much of a schedule is shown above the marker for an error.
 const SHOWN_CHARS_MAX: usize = 1_100;
@@ -65,13 +65,14 @@ impl Failure {
     }
 
     /// Whether the server returned this error code.
-    pub fn is(&self, code: &str) -> bool {
+    pub fn is(&self, code: impl Into<&'static str>) -> bool {
+        let code = code.into();
         matches!(self, Failure::Refused(problem) if problem.code == code)
     }
 
     /// For a route or a parameter that older servers lack.
     pub fn or_server_is_older(self) -> Failure {
-        if self.is("no_such_path") || self.is("unknown_parameter") {
+        if self.is(ErrorCode::NoSuchPath) || self.is(ErrorCode::UnknownParameter) {
             return Failure::Failed("the server is too old for this command. Upgrade it".to_owned());
         }
         self
@@ -97,6 +98,7 @@ impl From<io::Error> for Failure {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Problem {
     pub status: u16,
+    /// A newer server can send a code that is no [`ErrorCode`].
     pub code: String,
     detail: String,
     /// The wrong field or parameter.
@@ -137,7 +139,10 @@ impl Problem {
         let source = place.as_ref().and_then(|place| sent?[place.as_str()].as_str());
         let length = members.length.unwrap_or(1);
         let pointer = source.zip(members.column).map(|(text, column)| Pointer { text: text.to_owned(), column, length });
-        let nearest = place.as_deref().zip(sent).filter(|_| code == "no_such_parent").and_then(|(place, sent)| edge_meant(place, sent));
+        let nearest = match (&place, sent) {
+            (Some(place), Some(sent)) if code == ErrorCode::NoSuchParent.name() => edge_meant(place, sent),
+            _ => None,
+        };
         let shown = match body.trim() {
             "" => "the server gave no reason".to_owned(),
             page if page.starts_with('<') => "the response is a web page, perhaps from a proxy. Check --server".to_owned(),
@@ -159,13 +164,17 @@ impl Problem {
     /// An error in a schedule that was found locally.
     pub fn of_schedule(error: &chrono_flow_model::schedule::ScheduleError, text: &str) -> Problem {
         Problem {
-            status: 422,
-            code: "invalid_schedule".to_owned(),
+            status: ErrorCode::InvalidSchedule.status(),
+            code: ErrorCode::InvalidSchedule.name().to_owned(),
             detail: error.to_string(),
             place: Some(error.property().to_owned()),
             pointer: Some(Pointer { text: text.to_owned(), column: error.column(), length: error.length() }),
             ..Problem::default()
         }
+    }
+
+    pub fn is(&self, code: ErrorCode) -> bool {
+        self.code == code.name()
     }
 
     fn hint(&self) -> Option<String> {
@@ -175,23 +184,13 @@ impl Problem {
         if let Some(name) = &self.nearest {
             return Some(format!("did you mean `{}`?", visible(name)));
         }
-        match self.code.as_str() {
-            "name_taken" => self.job_id.map(|id| format!("to see it, run `chrono-flow job show {id}`")),
-            "stale" => Some("somebody has changed it in the meantime. Check the new version, and try again".to_owned()),
-            "no_such_job" => Some("`chrono-flow job list` shows all jobs".to_owned()),
-            "token_needed" => Some(
-                "put a token into CHRONO_FLOW_TOKEN, or run this command on the server's machine as the user that runs the server"
-                    .to_owned(),
-            ),
-            "invalid_token" => Some("ask an admin for a new one: `chrono-flow token create NAME --role ROLE`".to_owned()),
-            "no_such_lock" => Some("`chrono-flow lock list` shows all locks".to_owned()),
-            "target_named" | "has_children" => Some("--force deletes it anyway".to_owned()),
-            "has_timers" => Some("`chrono-flow timer list JOB` shows them. --force goes on anyway".to_owned()),
-            "no_such_timer" => Some("see `chrono-flow timer list JOB -o wide` and `chrono-flow run list --job JOB --key KEY`".to_owned()),
-            "forbidden" => Some("`chrono-flow whoami` shows your rights".to_owned()),
-            "no_such_path" => Some("check that --server is a Chrono-Flow server, and that it is not older than this client".to_owned()),
-            _ if self.status == 503 => Some("try again later".to_owned()),
-            _ => None,
+        if self.is(ErrorCode::NameTaken) {
+            return self.job_id.map(|id| format!("to see it, run `chrono-flow job show {id}`"));
+        }
+        match ErrorCode::from_name(&self.code).and_then(ErrorCode::hint_of_client) {
+            Some(hint) => Some(hint.to_owned()),
+            None if self.status == 503 => Some("try again later".to_owned()),
+            None => None,
         }
     }
 }
@@ -244,6 +243,13 @@ mod tests {
         assert_eq!(Problem::read(502, "bad gateway\n", None).to_string(), "bad gateway [HTTP 502]");
         assert_eq!(Problem::read(500, "", None).to_string(), "the server gave no reason [HTTP 500]");
         assert!(Problem::read(502, "\n<html>Bad", None).to_string().starts_with("the response is a web page"));
+    }
+
+    #[test]
+    fn the_code_of_a_newer_server_is_shown_as_it_is() {
+        let body = json!({"code": "moon_is_full", "detail": "not tonight"}).to_string();
+        assert_eq!(Problem::read(409, &body, None).to_string(), "not tonight [moon_is_full]");
+        assert_eq!(Problem::read(503, &body, None).to_string(), "not tonight [moon_is_full]; try again later");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::oidc::Trouble;
 use chrono_flow_model::rights::{actor, token};
-use chrono_flow_model::{Rights, Token, UnixMs};
+use chrono_flow_model::{ErrorCode, Rights, Token, UnixMs};
 
 use super::auth::caller::{Caller, SESSION_MS, unauthenticated};
 use super::auth::origin;
@@ -134,7 +134,7 @@ fn is_passed_on(headers: &HeaderMap) -> bool {
 }
 
 fn refused(detail: &str) -> Problem {
-    unauthenticated("invalid_token", detail)
+    unauthenticated(ErrorCode::InvalidToken, detail)
 }
 
 #[cfg(test)]

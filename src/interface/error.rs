@@ -3,8 +3,9 @@
 use std::fmt;
 
 use chrono_flow_engine::query::recorded::listed;
+use chrono_flow_model::codes::errors::Disclosure;
 use chrono_flow_model::jobs::namer::Namers;
-use chrono_flow_model::{JobId, Revision};
+use chrono_flow_model::{ErrorCode, JobId, Revision};
 use chrono_flow_store::StoreError;
 
 /// Why the engine refuses a request.
@@ -59,8 +60,24 @@ pub struct FlowError {
 
 impl FlowError {
     #[doc(hidden)]
-    pub fn new(code: &'static str, cause: impl Into<String>, advice: &'static str) -> FlowError {
-        FlowError { code, cause: cause.into(), advice, ..FlowError::default() }
+    pub fn new(code: impl Into<&'static str>, cause: impl Into<String>, advice: &'static str) -> FlowError {
+        FlowError { code: code.into(), cause: cause.into(), advice, ..FlowError::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn is(&self, code: ErrorCode) -> bool {
+        self.code == code.name()
+    }
+
+    /// None if the engine of another program has made up the code.
+    #[doc(hidden)]
+    pub fn known_code(&self) -> Option<ErrorCode> {
+        ErrorCode::from_name(self.code)
+    }
+
+    #[doc(hidden)]
+    pub fn disclosure(&self) -> Disclosure {
+        self.known_code().map_or(Disclosure::Rest, ErrorCode::disclosure)
     }
 
     #[doc(hidden)]
@@ -85,7 +102,7 @@ impl FlowError {
         let who = if is_of_step { "a later step" } else { "the job" };
         match self.parameter() {
             None => self,
-            Some(_) if self.code == "missing_field" => {
+            Some(_) if self.disclosure() == Disclosure::NoParameterName => {
                 FlowError { cause: format!("{who} needs a parameter that has no value"), field: Some("parameters".into()), ..self }
             }
             Some(name) => FlowError { cause: format!("{who} refuses the value of the parameter `{name}`"), ..self },
@@ -95,7 +112,7 @@ impl FlowError {
     #[doc(hidden)]
     pub fn no_flow() -> FlowError {
         FlowError::new(
-            "no_flow",
+            ErrorCode::NoFlow,
             "this run belongs to no flow and no fan-out, or a restore has lost it",
             "A manual run starts later steps only with `flow`",
         )
@@ -104,7 +121,7 @@ impl FlowError {
     #[doc(hidden)]
     pub fn no_such_backfill() -> FlowError {
         FlowError::new(
-            "no_such_backfill",
+            ErrorCode::NoSuchBackfill,
             "there is no such backfill",
             "Only the newest ones are kept after their end, and none in backups",
         )
@@ -112,7 +129,7 @@ impl FlowError {
 
     #[doc(hidden)]
     pub fn no_such_step() -> FlowError {
-        FlowError::new("no_such_step", "the job in `from` is not a step of this flow", "Give the current name of a step").at("from")
+        FlowError::new(ErrorCode::NoSuchStep, "the job in `from` is not a step of this flow", "Give the current name of a step").at("from")
     }
 }
 

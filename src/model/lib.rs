@@ -5,6 +5,7 @@
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
 //! - `hooks`: addresses at which other services start jobs. `containers`: the back ends, and the rules of a worker.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
+//! - `codes`: those of errors and troubles, and who sees each.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
 //! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure. `budget`: limits the work for a reader.
@@ -20,6 +21,7 @@ compile_error!("Chrono-Flow needs glibc. With musl, no command would start. Buil
 
 pub mod budget;
 pub(crate) mod calendars;
+pub mod codes;
 pub mod containers;
 pub mod env_value;
 pub mod fates;
@@ -53,6 +55,8 @@ pub use calendars::backfill::{Backfill, BackfillAction, BackfillPreview, Backfil
 pub use calendars::calendar::{Calendar, CalendarRevision, WhenClosed, Window};
 pub use calendars::date::{Date, Weekday};
 pub use calendars::marks::{Marks, Move, SkipOrder};
+pub use codes::errors::ErrorCode;
+pub use codes::troubles::TroubleCode;
 pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
 pub use filter::{JobFilter, RunCursor, RunFilter};

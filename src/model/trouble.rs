@@ -7,7 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::UnixMs;
+use super::codes::troubles::{Audience, TroubleCode};
 use super::limits::DAY_MS;
+use crate::TroubleCode;
 
 /// For people, more troubles with one code become one.
 pub const SINGLES_MAX: usize = 5;
@@ -70,9 +72,9 @@ pub enum Finding {
 }
 
 /// Creates a trouble. Makes a sentence of its summary.
-pub fn trouble(code: &'static str, summary: &str) -> Trouble {
+pub fn trouble(code: impl Into<&'static str>, summary: &str) -> Trouble {
     Trouble {
-        code,
+        code: code.into(),
         subject: None,
         subjects: Vec::new(),
         since: UnixMs(0),
@@ -137,10 +139,23 @@ pub fn grouped(all: Vec<Trouble>, singles_max: usize) -> Vec<Trouble> {
 }
 
 impl Trouble {
+    #[doc(hidden)]
+    pub fn is(&self, code: TroubleCode) -> bool {
+        self.code == code.name()
+    }
+    /// None if the engine of another program has made up the code.
+    #[doc(hidden)]
+    pub fn known_code(&self) -> Option<TroubleCode> {
+        TroubleCode::from_name(self.code)
+    }
+    #[doc(hidden)]
+    pub fn audience(&self) -> Audience {
+        self.known_code().map_or(Audience::AllTeams, TroubleCode::audience)
+    }
     /// Whether no new run can start through this controller.
     #[doc(hidden)]
     pub fn stops_runs(&self) -> bool {
-        self.blocks.is_some() || matches!(self.code, "no_worker" | "on_hold")
+        self.blocks.is_some() || self.known_code().is_some_and(TroubleCode::stops_runs_while_ready)
     }
     #[doc(hidden)]
     pub fn about(self, subject: impl ToString) -> Trouble {
@@ -152,9 +167,10 @@ impl Trouble {
         let subject = self.alarm_subject.as_ref().or(self.subject.as_ref());
         subject.map_or_else(|| self.code.to_owned(), |subject| format!("{} {subject}", self.code))
     }
-    /// Lets teams see the trouble. Its impact must name no job yet.
+    /// Names the jobs whose teams see the trouble. Its impact must name no job yet.
     #[doc(hidden)]
     pub fn concerns(self, lead: &str, jobs: impl IntoIterator<Item = String>) -> Trouble {
+        debug_assert_eq!(self.audience(), Audience::TeamsOfJobs, "{}", self.code);
         let mut jobs = Vec::from_iter(jobs);
         jobs.sort();
         jobs.dedup();

@@ -5,8 +5,9 @@ use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use chrono_flow_model::Warning;
+use chrono_flow_model::codes::troubles::Page;
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{Cause, Fates, JobSpec, Run, RunState, Trouble, Values, Verdict};
+use chrono_flow_model::{Cause, Fates, JobSpec, Run, RunState, Trouble, TroubleCode, Values, Verdict};
 
 use super::time::Clock;
 
@@ -114,9 +115,10 @@ pub fn trouble(trouble: &Trouble, clock: &Clock) -> Markup {
             p {
                 b { (prose(&trouble.summary)) } " Since " (clock.when(trouble.since)) ". " (prose(&trouble.impact)) " " (prose(advice))
                 @if !command.is_empty() { code { (command) } }
-                @if trouble.code.starts_with("calendar_") { " " a href="/ui/calendars" { "Open Calendars" } }
-                @if trouble.code.starts_with("target_") || trouble.code == "heartbeat_failing" {
-                    " " a data-needs="admin" href="/ui/targets" { "Open Notifications" }
+                @match trouble.known_code().and_then(TroubleCode::page) {
+                    Some(Page::Calendars) => { " " a href="/ui/calendars" { "Open Calendars" } }
+                    Some(Page::Notifications) => { " " a data-needs="admin" href="/ui/targets" { "Open Notifications" } }
+                    None => {}
                 }
             }
         }

@@ -10,8 +10,8 @@ use crate::screen::{Screen, listed, or_empty};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::summaries::AccessRuleSummary;
-use chrono_flow_model::AccessRule;
 use chrono_flow_model::input::pairs;
+use chrono_flow_model::{AccessRule, ErrorCode};
 
 use super::tokens;
 
@@ -40,7 +40,7 @@ pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
         }
         AccessCommand::Delete { rules } => {
             for name in rules {
-                api.delete(format!("/access/{}", encode(&name)), "no_such_rule")?;
+                api.delete(format!("/access/{}", encode(&name)), ErrorCode::NoSuchRule)?;
                 if !screen.is_json() {
                     screen.line(format_args!("access rule {name} is deleted"))?;
                 }

@@ -14,6 +14,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, Waiting, note, or_empty};
 use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
 use chrono_flow_api::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::{SINGLES_MAX, and_others, for_each, groups};
 use chrono_flow_model::version::with_commit;
@@ -101,7 +102,7 @@ fn verdict(screen: &Screen, troubles: Vec<TroubleSummary>) -> Result<(), Failure
 }
 
 fn remove(api: &Api, id: u64) -> Result<(), Failure> {
-    api.delete(format!("/cluster/members/{id}"), "no_such_member").map(drop)
+    api.delete(format!("/cluster/members/{id}"), ErrorCode::NoSuchMember).map(drop)
 }
 
 fn add(api: &Api, screen: &Screen, id: u64, address: &str) -> Outcome {

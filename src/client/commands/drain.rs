@@ -9,9 +9,9 @@ use crate::screen::{Screen, Waiting, listed};
 use crate::{progress, times};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
-use chrono_flow_model::WorkerState;
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{ErrorCode, WorkerState};
 use chrono_flow_platform::os::clock::wall_now;
 
 /// The pause between checks of the worker.
@@ -35,7 +35,7 @@ pub fn start(api: &Api, screen: &Screen, typed: &str, no_wait: bool) -> Outcome 
 pub fn undo(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let names = matching(api, typed)?;
     for name in &names {
-        api.delete(format!("/workers/{}/drain", encode(name)), "no_such_worker")?;
+        api.delete(format!("/workers/{}/drain", encode(name)), ErrorCode::NoSuchWorker)?;
     }
     say(screen, &names, "takes new runs again")
 }

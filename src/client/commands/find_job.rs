@@ -4,8 +4,8 @@ use crate::api::{Api, ApiResponse, Ask};
 use crate::failure::Failure;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, OccurrenceSummary};
-use chrono_flow_model::form;
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{ErrorCode, form};
 
 /// How many jobs are compared with a name that was not found.
 const COMPARED_JOBS_MAX: u32 = 1_000;
@@ -25,7 +25,7 @@ impl Found {
     /// Like `look_up`. If the name is that of a folder, the error suggests this command.
     pub fn look_up_or_suggest(api: &Api, typed: &str, for_folder: &str) -> Result<Found, Failure> {
         let by_name = |name: &str| match api.get(format!("/jobs/by-name/{}", encode(name))) {
-            Err(Failure::Refused(mut problem)) if problem.code == "no_such_job" && !is_digits(name) => {
+            Err(Failure::Refused(mut problem)) if problem.is(ErrorCode::NoSuchJob) && !is_digits(name) => {
                 problem.nearest = nearest_name(api, name);
                 problem.for_folder = is_folder(api, name).then(|| format!("{for_folder} {}", operand(name)));
                 Err(Failure::Refused(problem))
@@ -37,7 +37,7 @@ impl Found {
             Some(name) => by_name(name),
             None if typed.is_empty() => Err(Failure::Usage("the name or id of the job is empty".to_owned())),
             None if is_digits(typed) => match api.get(format!("/jobs/{typed}")) {
-                Err(failure) if failure.is("no_such_job") => by_name(typed),
+                Err(failure) if failure.is(ErrorCode::NoSuchJob) => by_name(typed),
                 outcome => outcome,
             },
             None => by_name(typed),

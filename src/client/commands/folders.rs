@@ -15,7 +15,7 @@ use chrono_flow_api::views::summaries::FolderSummary;
 use chrono_flow_documents::kinds::POLICY;
 use chrono_flow_model::input::pairs;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{Folder, Notify, Pause, Policy, form};
+use chrono_flow_model::{ErrorCode, Folder, Notify, Pause, Policy, form};
 
 use super::targets;
 
@@ -63,7 +63,7 @@ fn dropped_from_rule(api: &Api, folder: &str, rule: &Map<String, Value>) -> Vec<
 fn list(api: &Api, screen: &Screen, within: Option<&str>) -> Outcome {
     let within = within.map(|folder| format!("folder={}", encode(folder)));
     let answer = match api.get(format!("/folders?policy=true{}", or_empty(within.as_ref().map(|it| format!("&{it}"))))) {
-        Err(older) if older.is("unknown_parameter") => api.get(format!("/folders?{}", or_empty(within))),
+        Err(older) if older.is(ErrorCode::UnknownParameter) => api.get(format!("/folders?{}", or_empty(within))),
         answer => answer,
     }?;
     let has_policies = answer.read::<Vec<FolderSummary>>()?.iter().any(|folder| folder.policy.is_some());
@@ -101,7 +101,9 @@ fn show(api: &Api, screen: &Screen, folder: &str) -> Outcome {
 fn set_policy(api: &Api, folder: &str, patch: Value) -> Result<(), Failure> {
     let is_removed = patch.is_null();
     let answer = match api.call(&Ask::send("PATCH", format!("/folders/{}", encode(folder)), Some(json!({POLICY: patch}))).idempotent()) {
-        Err(older) if older.is("unknown_field") => Err(Failure::Failed("the server is too old for policies. Upgrade it first".to_owned())),
+        Err(older) if older.is(ErrorCode::UnknownField) => {
+            Err(Failure::Failed("the server is too old for policies. Upgrade it first".to_owned()))
+        }
         answer => answer,
     }?;
     if !is_removed && answer.read::<FolderSummary>()?.jobs == 0 && api.get(format!("/jobs/by-name/{}", encode(folder))).is_ok() {

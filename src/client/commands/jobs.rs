@@ -25,7 +25,7 @@ use chrono_flow_documents::kinds::{AFTER, DELETED_LINKS, LOCKS, NEEDS};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{Cause, Deadline, DeadlineState, Edge, JobId, JobSpec, Need, OccurrenceResult, On, RunState, form};
+use chrono_flow_model::{Cause, Deadline, DeadlineState, Edge, ErrorCode, JobId, JobSpec, Need, OccurrenceResult, On, RunState, form};
 
 use super::calendars::{backfills, skips};
 use super::find_job::Found;
@@ -165,7 +165,7 @@ fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOr
         |page: &ApiResponse| Ok(page.read::<Vec<_>>()?.into_iter().map(|job| row(screen, job, |id| overdue.get(&id).cloned())).collect());
     let with_occurrences = [query, &[("last_occurrence", (screen.format != Format::Name).to_string())]].concat();
     let (rows, is_from_ledger) = match sorted(api, &with_occurrences, order, rows_of) {
-        Err(older) if older.is("unknown_parameter") => sorted(api, query, order, rows_of),
+        Err(older) if older.is(ErrorCode::UnknownParameter) => sorted(api, query, order, rows_of),
         listed => listed,
     }?;
     let more = if rows.iter().any(|row| row.len() > HEADING.len()) { OCCURRENCE_HEADING } else { &[] };
@@ -257,7 +257,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         let exceptions = schedules::exception_lines(screen, &next.exceptions, &found.job.spec.time_zone);
         let details = job.iter().map(|(name, value)| (name.as_str(), shown(name, value)));
         let last = match found.last_occurrence(api) {
-            Err(older) if older.is("unknown_parameter") => None,
+            Err(older) if older.is(ErrorCode::UnknownParameter) => None,
             last => last?.map(|last| format!("{}\nrun {}", occurrence_line(screen, &last), last.run_id)),
         };
         let more = [
@@ -390,7 +390,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found, path: &str) -> Outcome {
         });
         match outcome {
             Ok(answer) => return written(api, screen, "changed", &answer),
-            Err(failure) if screen.can_ask() && !failure.is("stale") => {
+            Err(failure) if screen.can_ask() && !failure.is(ErrorCode::Stale) => {
                 screen.complain(&failure);
                 if screen.ask("Edit it again?") {
                     continue;
@@ -420,12 +420,12 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool)
         return Ok(());
     }
     // The refusal names the jobs that depend on it.
-    let answer = match api.delete(found.path(), "no_such_job") {
-        Err(Failure::Refused(problem)) if is_forced && matches!(&*problem.code, "has_children" | "has_timers") => {
+    let answer = match api.delete(found.path(), ErrorCode::NoSuchJob) {
+        Err(Failure::Refused(problem)) if is_forced && (problem.is(ErrorCode::HasChildren) || problem.is(ErrorCode::HasTimers)) => {
             let queue = timers::queue(api, &found);
-            let answer = api.delete(found.path() + "?force=true", "no_such_job")?;
+            let answer = api.delete(found.path() + "?force=true", ErrorCode::NoSuchJob)?;
             warn(queue.map(|queue| format!("this has dropped {}", queue.size_in_words())).as_slice());
-            if problem.code == "has_children" {
+            if problem.is(ErrorCode::HasChildren) {
                 warn_of_orphans(problem.named_by, &found.answer.read()?);
             }
             answer

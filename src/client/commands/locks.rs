@@ -11,7 +11,7 @@ use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{Lock, LockUser, Per};
+use chrono_flow_model::{ErrorCode, Lock, LockUser, Per};
 
 /// A `LockInfo`, perhaps of a newer server.
 #[derive(Deserialize)]
@@ -39,7 +39,7 @@ pub fn run(api: &Api, screen: &Screen, command: LockCommand) -> Outcome {
         LockCommand::Show { name } => api.get(path(&name)?)?.show(screen, |lock| show(screen, lock)),
         LockCommand::Set { name, max, per } => {
             let (old_max, old_per) = match api.get(path(&name)?) {
-                Err(absent) if absent.is("no_such_lock") => (Lock::default().max, Open::Known(Lock::default().per)),
+                Err(absent) if absent.is(ErrorCode::NoSuchLock) => (Lock::default().max, Open::Known(Lock::default().per)),
                 answer => answer?.read().map(|old: Summary| (old.max, old.per))?,
             };
             let lock = json!({field!(Lock, max): max.unwrap_or(old_max), field!(Lock, per): per.unwrap_or(old_per.to_string())});
@@ -50,7 +50,7 @@ pub fn run(api: &Api, screen: &Screen, command: LockCommand) -> Outcome {
         }
         LockCommand::Delete { locks } => {
             for name in locks {
-                api.delete(path(&name)?, "no_such_lock")?;
+                api.delete(path(&name)?, ErrorCode::NoSuchLock)?;
                 if !screen.is_json() {
                     screen.line(format_args!("lock `{name}` deleted"))?;
                 }

@@ -17,7 +17,7 @@ use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_model::input::fields::normalize;
 use chrono_flow_model::input::{pairs, words};
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{DeliveryState, Target, form};
+use chrono_flow_model::{DeliveryState, ErrorCode, Target, form};
 use chrono_flow_platform::os::files;
 
 pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
@@ -52,7 +52,7 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
         }
         TargetCommand::Delete { targets, force } => {
             for name in targets {
-                api.delete(format!("/targets/{}{}", encode(&name), if force { "?force=true" } else { "" }), "no_such_target")?;
+                api.delete(format!("/targets/{}{}", encode(&name), if force { "?force=true" } else { "" }), ErrorCode::NoSuchTarget)?;
                 if !screen.is_json() {
                     screen.line(format_args!("target {name} is deleted"))?;
                 }

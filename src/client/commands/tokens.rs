@@ -12,7 +12,7 @@ use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::summaries::GrantSummary;
 use chrono_flow_model::rights::grant::place_in_words;
 use chrono_flow_model::text::alike::meant;
-use chrono_flow_model::{Grant, Role};
+use chrono_flow_model::{ErrorCode, Grant, Role};
 
 type Token = TokenView<GrantSummary>;
 
@@ -44,7 +44,7 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
                 revoke(
                     api,
                     screen,
-                    ("/sessions", "no_such_session"),
+                    ("/sessions", ErrorCode::NoSuchSession),
                     &person,
                     cascade,
                     &format!("{person} is signed out of all browsers"),
@@ -55,7 +55,7 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
             let mut gone = Vec::new();
             for id in ids {
                 if !gone.contains(&id) {
-                    gone.extend(revoke(api, screen, ("/tokens", "no_such_token"), &id, cascade, &format!("token {id} is revoked"))?);
+                    gone.extend(revoke(api, screen, ("/tokens", ErrorCode::NoSuchToken), &id, cascade, &format!("token {id} is revoked"))?);
                 }
             }
             Ok(0)
@@ -65,10 +65,17 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
 
 /// Revokes a token or the sessions of a person, and offers to revoke the tokens that they have created. Returns the ids of those, if they
 /// are revoked too.
-fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cascade: bool, done: &str) -> Result<Vec<String>, Failure> {
+fn revoke(
+    api: &Api,
+    screen: &Screen,
+    (list, gone): (&str, ErrorCode),
+    key: &str,
+    cascade: bool,
+    done: &str,
+) -> Result<Vec<String>, Failure> {
     let made: Vec<Token> = match api.get(format!("/tokens?made_by={}", encode(key))) {
         // Release 2 does not know the parameter.
-        Err(failure) if failure.is("unknown_parameter") && !cascade => Vec::new(),
+        Err(failure) if failure.is(ErrorCode::UnknownParameter) && !cascade => Vec::new(),
         answer => answer?.read()?,
     };
     let (ending, made): (Vec<Token>, Vec<Token>) = made.into_iter().partition(|token| token.ends_with.iter().any(|it| it == key));

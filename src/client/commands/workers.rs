@@ -12,10 +12,10 @@ use crate::times;
 use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::WorkerSummary;
-use chrono_flow_model::WorkerState;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::version::with_commit;
 use chrono_flow_model::worker::{LabelChange, Stay};
+use chrono_flow_model::{ErrorCode, WorkerState};
 
 use super::drain;
 
@@ -57,7 +57,7 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
             if !yes && screen.can_ask() && !screen.ask(&question) {
                 return Ok(0);
             }
-            api.delete(format!("/workers/{}", encode(&name)), "no_such_worker")?;
+            api.delete(format!("/workers/{}", encode(&name)), ErrorCode::NoSuchWorker)?;
             (name, "is forgotten")
         }
     };
@@ -71,7 +71,7 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
 fn revoke(api: &Api, worker: &str, keep_invitation: bool) -> Result<(), Failure> {
     let invitations: Vec<ListedInvitation> = api.get("/invitations").and_then(|answer| answer.read()).unwrap_or_default();
     let query = if keep_invitation { "?keep_invitation=true" } else { "" };
-    api.delete(format!("/workers/{}/invitation{query}", encode(worker)), "no_such_worker")?;
+    api.delete(format!("/workers/{}/invitation{query}", encode(worker)), ErrorCode::NoSuchWorker)?;
     let Some(ListedInvitation { worker: names, .. }) = invitations.iter().find(|it| it.is_shared_by(worker)) else { return Ok(()) };
     if keep_invitation {
         note(format_args!("The invitation for `{names}` stays open. Whoever has it can still join under another name."));
@@ -97,7 +97,7 @@ fn forget_all(api: &Api, screen: &Screen, beginning: &str, yes: bool) -> Outcome
         return Ok(0);
     }
     for name in names {
-        api.delete(format!("/workers/{}", encode(&name.0)), "no_such_worker")?;
+        api.delete(format!("/workers/{}", encode(&name.0)), ErrorCode::NoSuchWorker)?;
         if !screen.is_json() {
             screen.line(format_args!("worker {name} is forgotten"))?;
         }

@@ -10,7 +10,7 @@ use chrono_flow_engine::query::calendars::warnings::has_drained_worker;
 use chrono_flow_engine::query::occurrences::repair::drained_after_failure;
 use chrono_flow_interface::{EngineError, FlowError, OccurrenceQuery};
 use chrono_flow_model::schedule::Due;
-use chrono_flow_model::{Cause, Job, JobId, Occurrence, OccurrenceResult, Only, UnixMs};
+use chrono_flow_model::{Cause, ErrorCode, Job, JobId, Occurrence, OccurrenceResult, Only, UnixMs};
 
 const PAGE_MAX: usize = 2_000;
 /// The rows that are read around the instants, for runs that have moved.
@@ -123,7 +123,9 @@ async fn check_drained_workers(mut reader: Reader<'_>, root: JobId, instants: &[
             && let Some(worker) = steps.iter().find_map(|step| drained_after_failure(&reader.ledger, &family, *step))
         {
             let cause = format!("a part for {at} has failed on {worker}, which is drained, so the backfill would leave it out");
-            return Err(FlowError::new("worker_drained", cause, "Undo the drain, mark the step as done, or leave out that time").into());
+            return Err(
+                FlowError::new(ErrorCode::WorkerDrained, cause, "Undo the drain, mark the step as done, or leave out that time").into()
+            );
         }
     }
     Ok(())
@@ -131,7 +133,7 @@ async fn check_drained_workers(mut reader: Reader<'_>, root: JobId, instants: &[
 
 fn history_unknown(at: UnixMs, cause: &str) -> EngineError {
     let cause = format!("the history can't tell whether the job ran at {at}, because {cause}");
-    FlowError::new("history_unknown", cause, "Leave out that time, or set `only` to `all`").into()
+    FlowError::new(ErrorCode::HistoryUnknown, cause, "Leave out that time, or set `only` to `all`").into()
 }
 
 async fn read(inner: &EngineState, job: JobId, first: UnixMs, last: UnixMs) -> Result<Past, EngineError> {

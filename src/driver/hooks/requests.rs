@@ -14,7 +14,7 @@ use chrono_flow_ledger::{Command, Reply};
 use chrono_flow_model::hooks::{Call, CallCount, Hook, HookAnswer, HookInfo, Refused, StoredHook, is_in_folder_of, key_path};
 use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::settings::{HOOK, HOOK_KEY, STEP_REFUSAL};
-use chrono_flow_model::{AuditObject, JobId, Misfit};
+use chrono_flow_model::{AuditObject, ErrorCode, JobId, Misfit};
 
 /// In each top folder, so that no team uses up the room of another.
 const HOOKS_MAX: usize = 500;
@@ -157,6 +157,6 @@ impl EngineState {
 }
 
 fn invalid(misfit: Misfit) -> FlowError {
-    let code = if matches!(misfit, Misfit::Missing { .. }) { "missing_field" } else { "invalid_value" };
+    let code = if matches!(misfit, Misfit::Missing { .. }) { ErrorCode::MissingField } else { ErrorCode::InvalidValue };
     FlowError::new(code, misfit.to_string(), "Nothing was changed").at(misfit.path())
 }

@@ -16,7 +16,7 @@ use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::limits::FLOW_KEPT_MS;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::trouble::some_names;
-use chrono_flow_model::{Trouble, UnixMs};
+use chrono_flow_model::{Trouble, TroubleCode, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between two looks. If a look takes long, the pause is this many times longer, up to a limit.
@@ -56,7 +56,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
         };
         let means = "Their working days are Monday to Friday, without holidays.";
         found.extend(
-            of_jobs("calendar_missing", "some jobs name calendars that don't exist", means, lacking)
+            of_jobs(TroubleCode::CalendarMissing, "some jobs name calendars that don't exist", means, lacking)
                 .map(|found| found.advise_command("Remove `calendar` from these jobs, or create the calendar again", "calendar set NAME")),
         );
         found.extend(broken.into_iter().chain(unmatched).chain(hooks).chain(steps));
@@ -73,14 +73,14 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
         locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK.name, name).is_none()).filter_map(|name| naming(name)));
     }
     let means = "Their flows or schedules no longer start them.";
-    let links = of_jobs("parent_deleted", "some jobs depend on deleted jobs", means, links).map(|found| {
+    let links = of_jobs(TroubleCode::ParentDeleted, "some jobs depend on deleted jobs", means, links).map(|found| {
         found.advise("Remove the name from `after` or `needs`. Or create the deleted job again, and then save the other job again.")
     });
     let means = "Such a lock admits one run at a time in the whole cluster.";
-    let locks = of_jobs("lock_missing", "some jobs name locks that don't exist", means, locks)
+    let locks = of_jobs(TroubleCode::LockMissing, "some jobs name locks that don't exist", means, locks)
         .map(|found| found.advise_command("Remove the name from `locks`, or declare the lock", "lock set NAME"));
     let workers = (!old_workers.is_empty()).then(|| some_names(old_workers)).map(|workers| {
-        trouble("workers_too_old", &format!("some workers are too old for flows and locks: {workers}"))
+        trouble(TroubleCode::WorkersTooOld, &format!("some workers are too old for flows and locks: {workers}"))
             .means("They get no runs of jobs with steps after them, or with `after`, `needs`, `fan_out`, `locks` or `priority`.")
             .advise("Upgrade these workers.")
     });
@@ -88,7 +88,7 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
 }
 
 /// `namers` has the jobs, each with the name that it uses in vain. None if there are none.
-fn of_jobs(code: &'static str, lead: &str, impact: &str, namers: Vec<(String, String)>) -> Option<Trouble> {
+fn of_jobs(code: TroubleCode, lead: &str, impact: &str, namers: Vec<(String, String)>) -> Option<Trouble> {
     let each = Vec::from_iter(namers.iter().map(|(job, name)| format!("`{job}` names `{name}`")));
     let found = (!each.is_empty()).then(|| trouble(code, &format!("{lead}: {}", some_names(&each))))?;
     Some(found.means(impact).concerns(lead, namers.into_iter().map(|(job, _)| job)))
@@ -99,7 +99,7 @@ fn broken_invariant(ledger: &Ledger) -> Option<Trouble> {
     let lasts = |at: UnixMs| ledger.watermark().since(at) <= FLOW_KEPT_MS || ledger.open_flows().any(|(_, flow)| flow.scheduled_at <= at);
     let (at, what) = ledger.broken_invariant().filter(|(at, _)| lasts(*at))?;
     Some(
-        trouble("ledger_inconsistent", &format!("at {at}, the ledger was inconsistent: {what}"))
+        trouble(TroubleCode::LedgerInconsistent, &format!("at {at}, the ledger was inconsistent: {what}"))
             .means("This is a bug. A flow of that time may hang, or lack a step or a message.")
             .advise("Check the occurrences of that time, and repeat those that are not done. Please report it."),
     )

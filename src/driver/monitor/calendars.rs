@@ -5,7 +5,7 @@ use serde::Deserialize;
 use chrono_flow_engine::query::troubles::trouble;
 use chrono_flow_ledger::{Ledger, PackedJob};
 use chrono_flow_model::limits::{CALENDAR_WARNING_DAYS, DAY_MS};
-use chrono_flow_model::{Backfill, Date, JobId, Trouble, UnixMs};
+use chrono_flow_model::{Backfill, Date, JobId, Trouble, TroubleCode, UnixMs};
 
 /// The name of each calendar with `valid_until`, that day, and its end in UTC.
 pub(super) fn ends(ledger: &Ledger) -> impl Iterator<Item = (&str, Date, UnixMs)> {
@@ -16,7 +16,7 @@ pub(super) fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Tro
     let mut near: Vec<_> = ends(ledger).filter(|(.., end)| end.since(now) <= i64::from(CALENDAR_WARNING_DAYS + 1) * DAY_MS).collect();
     near.sort_by_key(|(_, last, _)| *last);
     near.into_iter().map(move |(name, last, end)| {
-        let (code, verb) = if now < end { ("calendar_ends", "ends") } else { ("calendar_ended", "has ended") };
+        let (code, verb) = if now < end { (TroubleCode::CalendarEnds, "ends") } else { (TroubleCode::CalendarEnded, "has ended") };
         trouble(code, &format!("the calendar `{name}` {verb} on {last}"))
             .about(name)
             .means("After that day, only its `weekdays` count, so its jobs also run on holidays.")
@@ -31,7 +31,7 @@ pub(super) fn stopped_backfills(ledger: &Ledger, now: UnixMs) -> impl Iterator<I
         let job = ledger.packed_job(job_id)?;
         let cause = open.progress.unasked_pause(ledger.is_paused(job, now))?;
         let name = job.head().name.to_owned();
-        let found = trouble("backfill_stopped", &format!("a backfill of `{name}` has stopped, because {cause}"))
+        let found = trouble(TroubleCode::BackfillStopped, &format!("a backfill of `{name}` has stopped, because {cause}"))
             .about(id)
             .means(&format!("{succeeded} of its {total} times have succeeded, and {failed} have failed. It does not go on by itself."))
             .concerns("a backfill has stopped", [name]);

@@ -12,7 +12,7 @@ use crate::notify::{Blame, Progress};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_ledger::{About, Command, Ledger, Message, NotificationUpdate};
 use chrono_flow_model::level::STAYS;
-use chrono_flow_model::{ClusterTrouble, Trouble, UnixMs};
+use chrono_flow_model::{ClusterTrouble, Trouble, TroubleCode, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 const LOOK: Duration = Duration::from_secs(1);
@@ -21,9 +21,6 @@ const LASTS_MS: i64 = 60_000;
 /// The pause after a target has refused a message about the leader, and how long to retry the message that a leader is back.
 const RETRY_MS: i64 = 10_000;
 const RETRIED_MS_MAX: i64 = 86_400_000;
-const NO_LEADER: &str = "no_leader";
-/// These follow from settings, so the operator knows about them.
-const KNOWN: &[&str] = &["api_open", "old_secret", "no_secret", "target_untested"];
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
@@ -83,7 +80,8 @@ fn lasts_ms() -> i64 {
 
 /// The current troubles of the cluster, as this controller sees them.
 fn found(inner: &EngineState) -> Vec<ClusterTrouble> {
-    inner.cluster_info().troubles.iter().filter(|trouble| !KNOWN.contains(&trouble.code)).map(shorten).collect()
+    let opens_alarm = |trouble: &&Trouble| trouble.known_code().is_none_or(TroubleCode::opens_alarm);
+    inner.cluster_info().troubles.iter().filter(opens_alarm).map(shorten).collect()
 }
 
 fn shorten(trouble: &Trouble) -> ClusterTrouble {
@@ -171,7 +169,7 @@ impl Leaderless {
     fn due(&mut self, found: &[ClusterTrouble], targets: &[Box<str>], applied: u64, now_boot_ms: i64) -> Vec<Notice> {
         self.retry_boot_ms.retain(|_, until_boot_ms| *until_boot_ms > now_boot_ms);
         let may_send = |target: &str| !self.retry_boot_ms.contains_key(target);
-        let Some(trouble) = found.iter().find(|trouble| &*trouble.code == NO_LEADER) else {
+        let Some(trouble) = found.iter().find(|trouble| &*trouble.code == TroubleCode::NoLeader.name()) else {
             self.since_boot_ms = None;
             let is_recent = now_boot_ms - self.seen_boot_ms < RETRIED_MS_MAX;
             self.told.retain(|target, _| is_recent && targets.contains(target));
@@ -199,7 +197,8 @@ impl Leaderless {
 async fn tell(inner: &EngineState, notice: &Notice) -> Option<i64> {
     let Notice { target, applied, trouble, is_over } = notice;
     // Controllers that lost the same leader have the same ledger, so they derive the same id.
-    let id = Uuid::new_v5(&inner.cluster.0, format!("{NO_LEADER} {applied} {is_over} {target}").as_bytes());
+    let code = TroubleCode::NoLeader.name();
+    let id = Uuid::new_v5(&inner.cluster.0, format!("{code} {applied} {is_over} {target}").as_bytes());
     let about = About::Cluster { trouble: trouble.clone(), is_over: *is_over };
     let message = Message { id, target: target.clone(), at: inner.clock.wall(), about, is_open: false };
     let setback = inner.deliver(&message, &mut Progress::default()).await.err()?;
@@ -214,6 +213,8 @@ async fn tell(inner: &EngineState, notice: &Notice) -> Option<i64> {
 mod tests {
     use super::*;
     use chrono_flow_model::UnixMs;
+
+    const NO_LEADER: &str = "no_leader";
 
     fn trouble(code: &str) -> ClusterTrouble {
         ClusterTrouble { code: code.into(), since: UnixMs(0), sentence: "s".into(), advice: "a".into() }

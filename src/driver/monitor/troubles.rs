@@ -17,12 +17,13 @@ use chrono_flow_engine::query::time_zones;
 use chrono_flow_engine::query::troubles::{Facts, HostFacts, Queue, credentials, troubles};
 use chrono_flow_interface::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_ledger::Ledger;
+use chrono_flow_model::codes::troubles::Ageing;
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::ZoneDataVersion;
 use chrono_flow_model::settings::FINDINGS;
 use chrono_flow_model::worker::NodeVersion;
-use chrono_flow_model::{ClusterTrouble, NodeId, Trouble, UnixMs};
+use chrono_flow_model::{ClusterTrouble, NodeId, Trouble, TroubleCode, UnixMs};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -133,7 +134,7 @@ impl EngineState {
         let absent = absent(ledger, now);
         let aging = self.aging_troubles(ledger, members, now);
         // The first day after a restore has a trouble of its own for them.
-        let is_named = aging.iter().any(|trouble| trouble.code == "workers_not_returned");
+        let is_named = aging.iter().any(|trouble| trouble.is(TroubleCode::WorkersNotReturned));
         let had_time = !is_named && now.since(ledger.founded_at()) >= RETURN_MS;
         let others = members.iter().map(|member| member.id).filter(|id| *id != status.node_id);
         let findings_of = |id: NodeId| ledger.value(FINDINGS, &id.to_string()).into_iter().flatten().map(move |finding| (id, finding));
@@ -187,11 +188,11 @@ impl EngineState {
         found.extend(aging.into_iter().map(|trouble| Trouble { since: now, ..trouble }));
         self.trouble_facts.since.locked().date(&mut found);
         // The hold began with the ledger.
-        found.iter_mut().filter(|trouble| trouble.code == "on_hold").for_each(|hold| hold.since = now.min(ledger.founded_at()));
+        found.iter_mut().filter(|trouble| trouble.is(TroubleCode::OnHold)).for_each(|hold| hold.since = now.min(ledger.founded_at()));
         found
     }
 
-    /// The troubles that end after some time, even if their cause remains.
+    /// The troubles that end after some time, even if their cause remains. Their codes have [`Ageing::IfFoundEarlier`].
     fn aging_troubles(&self, ledger: &Ledger, members: &[MemberInfo], now: UnixMs) -> Vec<Trouble> {
         let mut found = credentials::troubles(ledger, now);
         if ledger.restored().is_some() {
@@ -207,12 +208,15 @@ impl EngineState {
         // With today's facts, an earlier time shows what only the passing time has ended.
         let earlier = self.clock.wall() - DAY_MS / 2;
         let aged = Vec::from_iter(self.aging_troubles(ledger, &[], earlier).iter().map(Trouble::alarm));
-        let remains = |alarm: &&ClusterTrouble| match alarm.kind() {
-            "runs_unexplained" | "ledger_inconsistent" | "jobs_unreadable" => true,
-            "worker_away" => absence::is_given_up(ledger, alarm.subject()),
-            "worker_refused" => ledger.sessions().all(|session| session.worker.0 != alarm.subject()),
-            "settings_missing" => !recorded::missing(ledger, earlier).is_empty(),
-            _ => aged.iter().any(|code| **code == *alarm.code),
+        // A newer leader may have opened an alarm with a code that this program does not know.
+        let ageing = |alarm: &ClusterTrouble| TroubleCode::from_name(alarm.kind()).map_or(Ageing::Never, TroubleCode::ageing);
+        let remains = |alarm: &&ClusterTrouble| match ageing(alarm) {
+            Ageing::Never => false,
+            Ageing::Always => true,
+            Ageing::IfWorkerIsGivenUp => absence::is_given_up(ledger, alarm.subject()),
+            Ageing::IfWorkerIsNotConnected => ledger.sessions().all(|session| session.worker.0 != alarm.subject()),
+            Ageing::IfSettingsAreMissing => !recorded::missing(ledger, earlier).is_empty(),
+            Ageing::IfFoundEarlier => aged.iter().any(|code| **code == *alarm.code),
         };
         ended.filter(remains).map(|alarm| alarm.code.clone()).collect()
     }

@@ -13,7 +13,7 @@ use chrono_flow_engine::query::flow::ancestors;
 use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Group, Ledger, Repair, RepairAction};
 use chrono_flow_model::occurrences::history::{Family, parts_of};
-use chrono_flow_model::{Flow, Job, JobId, JobRecord, Run, RunId, Trigger, UnixMs, Values};
+use chrono_flow_model::{ErrorCode, Flow, Job, JobId, JobRecord, Run, RunId, Trigger, UnixMs, Values};
 
 /// A flow can be read without the database. It waits this long for the revisions.
 const HISTORY_WAIT: Duration = Duration::from_secs(2);
@@ -106,7 +106,7 @@ pub async fn keep(inner: &EngineState, ledger: &Ledger, repair: &mut Repair, fam
         if let Err(refusal) = edited.job.spec.declared().check_given(&used) {
             let cause = format!("{refusal}. That is today's rule of the job, and this work keeps its old default");
             let advice = "Change the rule. Or do the work with today's default: a resume, a backfill and a new run do";
-            return Err(FlowError::new("value_refused", cause, advice).about(vec![edited.job.spec.name.into()]).into());
+            return Err(FlowError::new(ErrorCode::ValueRefused, cause, advice).about(vec![edited.job.spec.name.into()]).into());
         }
         notable.old_defaults.extend(used.into_keys());
         // A mark checks the values of later steps itself.

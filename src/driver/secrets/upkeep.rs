@@ -6,11 +6,11 @@ use std::sync::Arc;
 use crate::state::peers::secret_keys;
 use crate::state::shared::{EngineState, SealsSeen};
 use chrono_flow_ledger::{Command, Ledger, SecretCommand, SettingsMap};
-use chrono_flow_model::Trouble;
 use chrono_flow_model::secrets::{SealFit, SecretKeys};
 use chrono_flow_model::settings::named::Settings;
 use chrono_flow_model::settings::sealed_at;
 use chrono_flow_model::trouble::trouble;
+use chrono_flow_model::{Trouble, TroubleCode};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 
@@ -84,8 +84,11 @@ pub fn has_old_seals(settings: &Settings, secret: &ClusterSecret) -> bool {
 /// It only counts them, because every role reads it.
 pub fn unreadable(seen: &SealsSeen) -> Option<Trouble> {
     (seen.unreadable > 0).then(|| {
-        trouble("secrets_unreadable", &format!("stored secrets were sealed with another cluster secret ({} of them)", seen.unreadable))
-            .means("Runs, hooks and notifications that need them fail.")
-            .advise("Add the earlier cluster secret to the file of each controller, as a line `old: SECRET`. Or set these secrets again.")
+        trouble(
+            TroubleCode::SecretsUnreadable,
+            &format!("stored secrets were sealed with another cluster secret ({} of them)", seen.unreadable),
+        )
+        .means("Runs, hooks and notifications that need them fail.")
+        .advise("Add the earlier cluster secret to the file of each controller, as a line `old: SECRET`. Or set these secrets again.")
     })
 }

@@ -6,6 +6,7 @@ use crate::state::peers::secret_keys;
 use crate::state::shared::EngineState;
 use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::limits::{NAME_CHARS_MAX, SECRET_NAME_CHARS_MAX};
 use chrono_flow_model::secrets::{StoredSecret, is_secret_path};
@@ -22,7 +23,7 @@ impl EngineState {
                 "the path of a secret is a folder of up to {NAME_CHARS_MAX} characters, and a name of up to {SECRET_NAME_CHARS_MAX} \
                  letters, digits, `.`, `_` and `-` that does not start with a dot"
             );
-            return Err(FlowError::new("invalid_value", cause, "Use a path such as `billing/db`").at("path").into());
+            return Err(FlowError::new(ErrorCode::InvalidValue, cause, "Use a path such as `billing/db`").at("path").into());
         }
         check_room(&self.shared.current(), path, value)?;
         let sealed = secret_keys(self.peers.secret().as_deref()).seal(path, value, Uuid::new_v4(), self.clock.wall(), author.to_owned());

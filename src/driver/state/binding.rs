@@ -7,7 +7,7 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::hooks::{Hook, HookInfo, StoredHook, key_path};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
 use chrono_flow_model::trouble::{some_names, trouble};
-use chrono_flow_model::{JobId, Misfit, Trouble};
+use chrono_flow_model::{JobId, Misfit, Trouble, TroubleCode};
 
 pub const NO_KEY: &str = "the hook has no key that this cluster can read. Give it a new one";
 
@@ -77,7 +77,7 @@ pub fn broken(ledger: &Ledger) -> Option<Trouble> {
     let broken = Vec::from_iter(all.filter(|hook| hook.problem.is_some()).map(|hook| hook.name));
     let lead = "some hooks can start nothing";
     (!broken.is_empty()).then(|| {
-        trouble("hook_broken", &format!("{lead}: {}", some_names(&broken)))
+        trouble(TroubleCode::HookBroken, &format!("{lead}: {}", some_names(&broken)))
             .means("They refuse their calls, and a sender may not try again.")
             .concerns(lead, broken)
             .advise_command("Mend or delete them. This shows the problems", "hook list")

@@ -4,7 +4,7 @@ use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::text::visible;
-use chrono_flow_model::{Edge, Flow, JobId, JobSpec, On, Reason, Run, RunState, Values};
+use chrono_flow_model::{Edge, ErrorCode, Flow, JobId, JobSpec, On, Reason, Run, RunState, Values};
 
 use super::shared::EngineState;
 
@@ -21,7 +21,7 @@ impl EngineState {
             let refusal = job.spec.declared().refusal_in(run.error.as_ref()?, &run.parameters)?;
             let cause = format!("{refusal}. A resume would change nothing for this step");
             let advice = "Name the earlier step that writes the value in `from`, or change the rule";
-            Some(FlowError::new("value_refused", cause, advice).about(vec![job.spec.name.into()]))
+            Some(FlowError::new(ErrorCode::ValueRefused, cause, advice).about(vec![job.spec.name.into()]))
         };
         let is_own_work = |run: &Run| run.state != RunState::Succeeded && run.reason != Some(Reason::Upstream);
         let left = flow.steps.iter().map(|step| step.run.as_ref()).filter(|run| run.is_none_or(is_own_work));
@@ -82,7 +82,7 @@ impl Rules {
         let known = Vec::from_iter(self.first.iter().flat_map(|job| job.parameters.keys()).map(|name| format!("`{name}`")));
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         let cause = format!("the job has no parameter `{}`; it has {known}", visible(name));
-        Err(FlowError::new("unknown_field", cause, "Nothing was started").at(format!("parameters.{name}")).into())
+        Err(FlowError::new(ErrorCode::UnknownField, cause, "Nothing was started").at(format!("parameters.{name}")).into())
     }
 }
 
@@ -105,6 +105,6 @@ pub fn brings_nothing(first: &JobSpec, edge: &Edge) -> bool {
 }
 
 fn error(refusal: &Refusal, whose: &str) -> FlowError {
-    let code = if refusal.found.is_some() { "invalid_value" } else { "missing_field" };
+    let code = if refusal.found.is_some() { ErrorCode::InvalidValue } else { ErrorCode::MissingField };
     FlowError::new(code, format!("{refusal}{whose}"), "Nothing was started").at(format!("parameters.{}", refusal.name))
 }

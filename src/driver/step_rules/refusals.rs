@@ -17,7 +17,7 @@ use chrono_flow_model::jobs::step_refusal::StepRefusal;
 use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::{HOOK, STEP_REFUSAL};
 use chrono_flow_model::trouble::some_names;
-use chrono_flow_model::{Code, JobId, Trouble, UnixMs, Warning};
+use chrono_flow_model::{Code, ErrorCode, JobId, Trouble, TroubleCode, UnixMs, Warning};
 
 const NOTED_EVERY_MS: i64 = 3_600_000;
 /// The refusal waits this long for its note. If the note is lost, the next refusal writes it.
@@ -75,7 +75,7 @@ fn new_note(ledger: &Ledger, job: JobId, source: Source, error: &FlowError, now:
     if !are_in_other_folders(ledger, job, step.head().id) || is_noted() {
         return None;
     }
-    let parameter = (error.code != "missing_field").then(|| parameter.to_owned());
+    let parameter = (!error.is(ErrorCode::MissingField)).then(|| parameter.to_owned());
     Some(StepRefusal::new(step.head().id, &step.unpack().spec, parameter, now))
 }
 
@@ -150,6 +150,6 @@ pub fn trouble(ledger: &Ledger) -> Option<Trouble> {
         return None;
     }
     let lead = "a step in another folder refuses hook calls or timers of some jobs";
-    let trouble = chrono_flow_model::trouble::trouble("step_refuses_values", &format!("{lead}: {}", some_names(&jobs)));
+    let trouble = chrono_flow_model::trouble::trouble(TroubleCode::StepRefusesValues, &format!("{lead}: {}", some_names(&jobs)));
     Some(trouble.means("That work is not done, and a sender may not try again.").concerns(lead, jobs).advise(ADVICE))
 }

@@ -3,10 +3,10 @@
 //! A trouble does not say why a target fails, because only admins may see that.
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::notifications::health::{Condition, HEARTBEAT, Health, TARGET_FAILING};
+use chrono_flow_model::notifications::health::{Condition, HEARTBEAT, Health};
 use chrono_flow_model::settings::HEALTH;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{DeliveryState, Target, Trouble, UnixMs};
+use chrono_flow_model::{DeliveryState, Target, Trouble, TroubleCode, UnixMs};
 
 use super::troubles::trouble;
 
@@ -55,20 +55,27 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
         };
         let correct = "Correct the target, and test it. The test shows what is wrong";
         if is_failing || matches!(condition, Condition::Fails | Condition::LacksJob) {
-            add(TARGET_FAILING, "fails", "Its messages wait for a day. Then they are dropped.", correct);
+            add(TroubleCode::TargetFailing, "fails", "Its messages wait for a day. Then they are dropped.", correct);
         }
         match condition {
-            Condition::Dropped => add("target_losing", "has lost a message", "Nobody gets this message.", correct),
-            Condition::Partial => add("target_losing", "does not reach all recipients", "The other recipients get its mails.", correct),
+            Condition::Dropped => add(TroubleCode::TargetLosing, "has lost a message", "Nobody gets this message.", correct),
+            Condition::Partial => {
+                add(TroubleCode::TargetLosing, "does not reach all recipients", "The other recipients get its mails.", correct)
+            }
             Condition::Untested if !is_failing => {
-                add("target_untested", "has never accepted a message", "If its settings are wrong, its first alert fails.", "Test it");
+                add(
+                    TroubleCode::TargetUntested,
+                    "has never accepted a message",
+                    "If its settings are wrong, its first alert fails.",
+                    "Test it",
+                );
             }
             _ => {}
         }
     }
     let is_silent = health(ledger, HEARTBEAT).is_some_and(|health| health.condition == Condition::Fails);
     found.extend((is_silent && ledger.announcements().heartbeat_url.is_some()).then(|| {
-        trouble("heartbeat_failing", "the calls of `heartbeat_url` fail")
+        trouble(TroubleCode::HeartbeatFailing, "the calls of `heartbeat_url` fail")
             .means("The external monitor raises a false alarm, or does not watch this cluster.")
             .advise("The log of the leader has the reason. Correct `heartbeat_url`. The leader calls it again within a minute.")
     }));

@@ -12,7 +12,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::runs::ResumeFlow;
 use chrono_flow_interface::{EngineError, FlowError};
-use chrono_flow_model::{JobId, LockInfo};
+use chrono_flow_model::{ErrorCode, JobId, LockInfo};
 
 use super::lookup;
 
@@ -89,5 +89,5 @@ pub async fn delete_lock(context: Arc<Context>, mut request: Request) -> Answer 
 fn find(context: &Context, request: &Request) -> Result<LockInfo, Problem> {
     let name = context.engine.lock_meant(request.path_value());
     let lock = context.engine.locks().into_iter().find(|lock| lock.name == name);
-    lock.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_lock", "there is no such lock"))
+    lock.ok_or_else(|| Problem::new(ErrorCode::NoSuchLock, "there is no such lock"))
 }

@@ -14,6 +14,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_documents::settings::check_hook_name;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::hooks::{Call, CallResult, HookInfo, HookKey, NewHook, Refused, new_key};
 
 /// After this time, the slowest rate has room again.
@@ -87,11 +88,11 @@ fn problem(Refused { result, reason }: Refused) -> Problem {
         // The reason would tell a stranger which hooks exist.
         CallResult::Unverified => {
             let detail = "there is no such hook, or the key, signature or timestamp is wrong. `chrono-flow hook show` has the reason";
-            Problem::new(StatusCode::UNAUTHORIZED, "unverified", detail).header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))
+            Problem::new(ErrorCode::Unverified, detail).header(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))
         }
-        CallResult::Invalid => Problem::unprocessable("invalid_payload", reason),
-        CallResult::Limited => Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_calls", reason).retry_after(RETRY_LIMITED_S),
-        CallResult::Broken => Problem::new(StatusCode::CONFLICT, "hook_broken", reason),
+        CallResult::Invalid => Problem::new(ErrorCode::InvalidPayload, reason),
+        CallResult::Limited => Problem::new(ErrorCode::TooManyCalls, reason).retry_after(RETRY_LIMITED_S),
+        CallResult::Broken => Problem::new(ErrorCode::HookBroken, reason),
         _ => Problem::unavailable(reason),
     }
 }
@@ -119,7 +120,7 @@ pub async fn remove(context: &Context, typed: &str) -> Result<(), Problem> {
 
 pub fn find(context: &Context, typed: &str) -> Result<HookInfo, Problem> {
     let found = context.engine.hook(&context.engine.hook_meant(typed));
-    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_hook", format!("there is no hook `{typed}`")))
+    found.ok_or_else(|| Problem::new(ErrorCode::NoSuchHook, format!("there is no hook `{typed}`")))
 }
 
 /// Adds `url` and `calls`.

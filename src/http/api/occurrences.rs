@@ -14,7 +14,7 @@ use crate::message::request::Request;
 use chrono_flow_api::grid::WithSteps;
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_interface::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
-use chrono_flow_model::{JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest};
+use chrono_flow_model::{ErrorCode, JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest};
 
 use super::flows::step_named;
 use super::lookup;
@@ -36,7 +36,7 @@ pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
 pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
     let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
     let own = context.engine.occurrences_with(run.id).await?.into_iter().find(|occurrence| occurrence.job_id == run.job_id);
-    let absent = || Problem::new(StatusCode::NOT_FOUND, "no_occurrence", "the flow that counts for this time has no run of this job");
+    let absent = || Problem::new(ErrorCode::NoOccurrence, "the flow that counts for this time has no run of this job");
     let (own, is_asked) = (own.ok_or_else(absent)?, request.query.boolean("redone")? == Some(true));
     reply::json(StatusCode::OK, &Occurrence { redone_by: own.redone_by.filter(|_| is_asked), ..own })
 }

@@ -18,7 +18,7 @@ use chrono_flow_documents::kinds::rule_after_put;
 use chrono_flow_documents::settings;
 use chrono_flow_interface::{EngineError, NotificationsChange};
 use chrono_flow_model::notifications::target;
-use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
+use chrono_flow_model::{Announcements, DeliveryState, EnvValue, ErrorCode, Misfit, Target, TargetKind};
 
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {
@@ -36,7 +36,7 @@ fn find(context: &Context, name: &str) -> Result<TargetView, Problem> {
 }
 
 fn no_such_target() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "no_such_target", "there is no such target")
+    Problem::new(ErrorCode::NoSuchTarget, "there is no such target")
 }
 
 /// `GET /targets`

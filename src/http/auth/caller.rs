@@ -3,14 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 
 use crate::message::problem::Problem;
 use chrono_flow_interface::Requester;
 use chrono_flow_model::rights::actor;
 use chrono_flow_model::rights::identity::host;
-use chrono_flow_model::{Grant, Identity, Permit, Rights, UnixMs};
+use chrono_flow_model::{ErrorCode, Grant, Identity, Permit, Rights, UnixMs};
 
 /// How long a browser stays signed in.
 pub const SESSION_MS: i64 = 12 * 3_600_000;
@@ -84,11 +83,11 @@ impl Caller {
     }
 }
 
-pub fn unauthenticated(code: &'static str, detail: &str) -> Problem {
+pub fn unauthenticated(code: ErrorCode, detail: &str) -> Problem {
     let scheme = HeaderValue::from_static("Bearer realm=\"chrono-flow\"");
-    Problem::new(StatusCode::UNAUTHORIZED, code, detail).header(WWW_AUTHENTICATE, scheme)
+    Problem::new(code, detail).header(WWW_AUTHENTICATE, scheme)
 }
 
 fn stranger() -> Problem {
-    unauthenticated("token_needed", "this request needs a token. Send it in the header `Authorization: Bearer cflow_…`")
+    unauthenticated(ErrorCode::TokenNeeded, "this request needs a token. Send it in the header `Authorization: Bearer cflow_…`")
 }

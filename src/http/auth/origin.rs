@@ -11,12 +11,12 @@
 
 use std::net::IpAddr;
 
-use hyper::StatusCode;
 use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN};
 use warp::host::Authority;
 
 use crate::message::problem::Problem;
 use crate::site::Site;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::text::shell::quoted;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -52,7 +52,7 @@ pub fn check_host(headers: &HeaderMap, authority: Option<&Authority>, allowed: &
     }
     let shown = shown(name);
     let detail = format!("the host name `{shown}` is not allowed. To allow it, start the server with --http-host {}", quoted(&shown));
-    Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown_host", detail))
+    Err(Problem::new(ErrorCode::UnknownHost, detail))
 }
 
 /// Refuses a change that comes from a page of another site.
@@ -81,7 +81,7 @@ fn cross_origin(origin: &str, host: &str, site: &Site) -> Problem {
     };
     let detail =
         format!("pages of other sites may not send changes to this server: `Host` is `{host}`, but `Origin` is `{origin}`. {advice}");
-    Problem::new(StatusCode::FORBIDDEN, "cross_origin", detail)
+    Problem::new(ErrorCode::CrossOrigin, detail)
 }
 
 fn shown(text: &str) -> String {
@@ -94,7 +94,7 @@ pub fn check_session(method: &str, headers: &HeaderMap) -> Result<(), Problem> {
     if matches!(method, "GET" | "HEAD" | "OPTIONS") || is_own_page() {
         return Ok(());
     }
-    Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a request with a browser session needs the header `Origin`"))
+    Err(Problem::new(ErrorCode::CrossOrigin, "a request with a browser session needs the header `Origin`"))
 }
 
 #[cfg(test)]

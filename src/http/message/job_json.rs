@@ -10,7 +10,7 @@ use chrono_flow_model::input::{fields, times};
 use chrono_flow_model::jobs::rules;
 use chrono_flow_model::jobs::spec_text::{default_of, given_fields};
 use chrono_flow_model::schedule::{self, Schedule};
-use chrono_flow_model::{Job, JobSpec, UnixMs, form};
+use chrono_flow_model::{ErrorCode, Job, JobSpec, UnixMs, form};
 
 use super::problem::Problem;
 
@@ -36,7 +36,7 @@ pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Readin
     fields::normalize(JobSpec::schema(), &mut written, &reading.present())?;
     let written = Value::Object(written);
     form::check(JobSpec::schema(), &written, "")?;
-    let unreadable = |error: serde_json::Error| Problem::unprocessable("invalid_value", format!("the job is not valid: {error}"));
+    let unreadable = |error: serde_json::Error| Problem::new(ErrorCode::InvalidValue, format!("the job is not valid: {error}"));
     let mut spec = JobSpec::deserialize(&written).map_err(unreadable)?;
     rules::check(&mut spec, object, current.map(|job| &job.spec), reading.now)?;
     if let Some(kind) = kind.filter(|kind| kind != spec.kind() && current.is_none_or(|job| kind != job.spec.kind())) {
@@ -121,7 +121,7 @@ pub fn parse_patch(mut patch: Map<String, Value>, current: &Job, reading: Readin
 
 /// Checks a read-only field that was sent back. Fields that change only together with the job must have their current value.
 fn check_read_only(name: &str, value: &Value, current: Option<&Job>) -> Result<(), Problem> {
-    let refuse = |detail: String| Err(Problem::unprocessable("read_only", detail).field(name));
+    let refuse = |detail: String| Err(Problem::new(ErrorCode::ReadOnly, detail).field(name));
     let Some(job) = current else { return refuse(format!("the server sets the field `{name}`. Remove it from the request")) };
     let is_instant = |expected: UnixMs| value.as_str().and_then(|text| text.parse::<UnixMs>().ok()) == Some(expected);
     let is_right = match name {

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use chrono_flow_model::form;
 use chrono_flow_model::input::{encoding, fields, tree};
+use chrono_flow_model::{ErrorCode, form};
 
 use super::problem::Problem;
 
@@ -56,7 +56,7 @@ pub fn read_by<T: DeserializeOwned>(schema: &Value, mut object: Map<String, Valu
     fields::normalize(schema, &mut object, now)?;
     let value = Value::Object(object);
     form::check(schema, &value, "")?;
-    serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body is not valid: {error}")))
+    serde_json::from_value(value).map_err(|error| Problem::new(ErrorCode::InvalidValue, format!("the body is not valid: {error}")))
 }
 
 #[cfg(test)]

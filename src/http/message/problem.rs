@@ -6,9 +6,9 @@ use log::error;
 use serde_json::json;
 
 use chrono_flow_api::views::problem::{Members, ProblemView};
-use chrono_flow_interface::EngineError;
-use chrono_flow_model::Misfit;
+use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_model::schedule::ScheduleError;
+use chrono_flow_model::{ErrorCode, Misfit};
 use chrono_flow_store::StoreError;
 
 /// After how many seconds a client may retry if there is no leader, or if a limit is reached.
@@ -29,8 +29,16 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, code, detail: detail.into(), members: Box::default(), headers: Vec::new(), misfit: None }
+    pub fn new(code: ErrorCode, detail: impl Into<String>) -> Problem {
+        Problem::with_status(status_of(code), code.name(), detail.into())
+    }
+
+    fn with_status(status: StatusCode, code: &'static str, detail: String) -> Problem {
+        Problem { status, code, detail, members: Box::default(), headers: Vec::new(), misfit: None }
+    }
+
+    pub fn is(&self, code: ErrorCode) -> bool {
+        self.code == code.name()
     }
 
     /// Sets fields that are not in RFC 9457.
@@ -58,45 +66,41 @@ impl Problem {
     }
 
     pub fn malformed(detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)
+        Problem::new(ErrorCode::Malformed, detail)
     }
 
     pub fn invalid_parameter(name: &str, detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail).with(|members| members.parameter = Some(name.to_owned()))
+        Problem::new(ErrorCode::InvalidParameter, detail).with(|members| members.parameter = Some(name.to_owned()))
     }
 
     pub fn unprocessable(code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail)
+        Problem::with_status(StatusCode::UNPROCESSABLE_ENTITY, code, detail.into())
     }
 
     pub fn forbidden(detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::FORBIDDEN, "forbidden", detail)
+        Problem::new(ErrorCode::Forbidden, detail)
     }
 
     pub fn too_many_connections() -> Problem {
-        Problem::crowded("too_many_connections", "too many connections are open")
+        Problem::crowded(ErrorCode::TooManyConnections, "too many connections are open")
     }
 
     pub fn no_such_job() -> Problem {
-        Problem::new(StatusCode::NOT_FOUND, "no_such_job", "there is no such job")
+        Problem::new(ErrorCode::NoSuchJob, "there is no such job")
     }
 
     pub fn no_such_run() -> Problem {
-        Problem::new(StatusCode::NOT_FOUND, "no_such_run", "there is no such run")
+        Problem::new(ErrorCode::NoSuchRun, "there is no such run")
     }
 
     pub fn no_such_path(path: &str) -> Problem {
         let shown: String = path.chars().take(200).collect();
-        Problem::new(StatusCode::NOT_FOUND, "no_such_path", format!("there is no route `{shown}`. `GET /openapi.json` lists all routes"))
+        Problem::new(ErrorCode::NoSuchPath, format!("there is no route `{shown}`. `GET /openapi.json` lists all routes"))
     }
 
     /// The path does not support this method. `allowed` is for the `Allow` header.
     pub fn method_not_allowed(method: &str, allowed: &str) -> Problem {
-        let mut problem = Problem::new(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "method_not_allowed",
-            format!("the method {method} is not allowed here; allowed: {allowed}"),
-        );
+        let mut problem = Problem::new(ErrorCode::MethodNotAllowed, format!("the method {method} is not allowed here; allowed: {allowed}"));
         if let Ok(value) = HeaderValue::from_str(allowed) {
             problem.headers.push((ALLOW, value));
         }
@@ -104,22 +108,22 @@ impl Problem {
     }
 
     pub fn stale(detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::PRECONDITION_FAILED, "stale", detail)
+        Problem::new(ErrorCode::Stale, detail)
     }
 
     pub fn unavailable(detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail).retry_after(RETRY_SOON_S)
+        Problem::new(ErrorCode::Unavailable, detail).retry_after(RETRY_SOON_S)
     }
 
     /// Too many of these requests are in progress.
-    pub fn crowded(code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, detail).retry_after(RETRY_SOON_S)
+    pub fn crowded(code: ErrorCode, detail: impl Into<String>) -> Problem {
+        Problem::new(code, detail).retry_after(RETRY_SOON_S)
     }
 
     /// An unexpected error. The log gets the cause, the client does not.
     pub fn internal(cause: impl std::fmt::Display) -> Problem {
         error!("a request failed: {cause}");
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "internal error. The log of the server has the details")
+        Problem::new(ErrorCode::Internal, "internal error. The log of the server has the details")
     }
 
     /// The JSON text.
@@ -142,11 +146,11 @@ impl Problem {
 impl From<Misfit> for Problem {
     fn from(misfit: Misfit) -> Problem {
         let (code, suggestion) = match &misfit {
-            Misfit::Unknown { suggestion, .. } => ("unknown_field", suggestion.clone()),
-            Misfit::Missing { .. } => ("missing_field", None),
-            Misfit::Value { .. } => ("invalid_value", None),
+            Misfit::Unknown { suggestion, .. } => (ErrorCode::UnknownField, suggestion.clone()),
+            Misfit::Missing { .. } => (ErrorCode::MissingField, None),
+            Misfit::Value { .. } => (ErrorCode::InvalidValue, None),
         };
-        let problem = Problem::unprocessable(code, misfit.to_string()).field(misfit.path()).with(|members| members.suggestion = suggestion);
+        let problem = Problem::new(code, misfit.to_string()).field(misfit.path()).with(|members| members.suggestion = suggestion);
         Problem { misfit: Some(Box::new(misfit)), ..problem }
     }
 }
@@ -154,12 +158,10 @@ impl From<Misfit> for Problem {
 impl From<StoreError> for Problem {
     fn from(error: StoreError) -> Problem {
         match error {
-            StoreError::Unavailable(_) => {
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "store_unavailable", error.to_string()).retry_after(RETRY_STORE_S)
-            }
+            StoreError::Unavailable(_) => Problem::new(ErrorCode::StoreUnavailable, error.to_string()).retry_after(RETRY_STORE_S),
             StoreError::Refused(_) | StoreError::ClaimedBy(_) => {
                 error!("can't use the database: {error}");
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "store_refused", error.to_string()).retry_after(RETRY_STORE_S)
+                Problem::new(ErrorCode::StoreRefused, error.to_string()).retry_after(RETRY_STORE_S)
             }
             StoreError::Internal(_) => Problem::internal(error),
         }
@@ -172,44 +174,54 @@ impl From<EngineError> for Problem {
             EngineError::NoSuchJob => return Problem::no_such_job(),
             EngineError::NoSuchRun => return Problem::no_such_run(),
             EngineError::Forbidden(why) => return Problem::forbidden(why),
-            EngineError::NoSuchWorker => return Problem::new(StatusCode::NOT_FOUND, "no_such_worker", error.to_string()),
+            EngineError::NoSuchWorker => return Problem::new(ErrorCode::NoSuchWorker, error.to_string()),
             EngineError::Stale { current } => return Problem::stale(error.to_string()).with(|members| members.revision = Some(current)),
             EngineError::NameTaken { by, .. } => {
-                return Problem::new(StatusCode::CONFLICT, "name_taken", error.to_string())
-                    .field("name")
-                    .with(|members| members.job_id = Some(by));
+                return Problem::new(ErrorCode::NameTaken, error.to_string()).field("name").with(|members| members.job_id = Some(by));
             }
             EngineError::TargetNamed { ref by, .. } => {
                 let detail = format!("{error}. Remove the name there, or force the deletion");
-                return Problem::new(StatusCode::CONFLICT, "target_named", detail).with(|members| members.named_by = Some(by.in_words()));
+                return Problem::new(ErrorCode::TargetNamed, detail).with(|members| members.named_by = Some(by.in_words()));
             }
-            EngineError::Flow(error) => {
-                let status = match (error.code, &error.field) {
-                    ("no_flow" | "no_such_calendar" | "no_such_skip" | "no_such_timer" | "no_such_backfill", None) => StatusCode::NOT_FOUND,
-                    (_, Some(_)) => StatusCode::UNPROCESSABLE_ENTITY,
-                    (_, None) => StatusCode::CONFLICT,
-                };
-                return Problem::new(status, error.code, error.to_string()).with(|members| {
-                    members.named_by = matches!(error.code, "has_children" | "lock_named" | "calendar_named").then_some(error.jobs);
-                    (members.field, members.suggestion) = (error.field, error.suggestion);
-                });
-            }
-            EngineError::Conflict(_) => return Problem::new(StatusCode::CONFLICT, "conflict", error.to_string()),
-            EngineError::NoLeader(_) => "no_leader",
-            EngineError::Busy(_) => "busy",
-            EngineError::Unavailable(_) => "unavailable",
+            EngineError::Flow(error) => return Problem::from(*error),
+            EngineError::Conflict(_) => return Problem::new(ErrorCode::Conflict, error.to_string()),
+            EngineError::NoLeader(_) => ErrorCode::NoLeader,
+            EngineError::Busy(_) => ErrorCode::Busy,
+            EngineError::Unavailable(_) => ErrorCode::Unavailable,
         };
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, error.to_string()).retry_after(RETRY_SOON_S)
+        Problem::new(code, error.to_string()).retry_after(RETRY_SOON_S)
+    }
+}
+
+impl From<FlowError> for Problem {
+    fn from(error: FlowError) -> Problem {
+        let code = error.known_code();
+        let status = match code {
+            _ if error.field.is_some() => StatusCode::UNPROCESSABLE_ENTITY,
+            Some(code) => status_of(code),
+            None => StatusCode::CONFLICT,
+        };
+        let mut problem = Problem::with_status(status, error.code, error.to_string());
+        problem.members.field = error.field;
+        problem.members.suggestion = error.suggestion;
+        if code.is_some_and(ErrorCode::lists_jobs) {
+            problem.members.named_by = Some(error.jobs);
+        }
+        problem
     }
 }
 
 impl From<ScheduleError> for Problem {
     fn from(error: ScheduleError) -> Problem {
-        Problem::unprocessable("invalid_schedule", error.to_string()).field(error.property()).with(|members| {
+        Problem::new(ErrorCode::InvalidSchedule, error.to_string()).field(error.property()).with(|members| {
             members.part = Some(error.field().to_owned());
             (members.column, members.length) = (Some(error.column()), Some(error.length()));
         })
     }
+}
+
+fn status_of(code: ErrorCode) -> StatusCode {
+    StatusCode::from_u16(code.status()).expect("the status of each code has three digits")
 }
 
 #[cfg(test)]

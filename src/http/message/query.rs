@@ -10,7 +10,7 @@ use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::input::times::{self, Toward};
 use chrono_flow_model::input::words;
 use chrono_flow_model::jobs::folder;
-use chrono_flow_model::{UnixMs, limits};
+use chrono_flow_model::{ErrorCode, UnixMs, limits};
 
 use super::problem::Problem;
 
@@ -110,7 +110,7 @@ pub fn not_allowed(name: &str, found: &str, allowed: &str) -> Problem {
 fn unknown(name: &str, allowed: &[&str]) -> Problem {
     let shown: String = name.chars().take(64).collect();
     let known = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
-    Problem::new(hyper::StatusCode::BAD_REQUEST, "unknown_parameter", format!("the parameter `{shown}` is unknown; allowed: {known}"))
+    Problem::new(ErrorCode::UnknownParameter, format!("the parameter `{shown}` is unknown; allowed: {known}"))
         .with(|members| members.parameter = Some(shown))
 }
 

@@ -5,14 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use hyper::StatusCode;
 use hyper::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::budget::Share;
 use chrono_flow_model::input::words;
-use chrono_flow_model::{JobId, Revision, RunId, form, limits};
+use chrono_flow_model::{ErrorCode, JobId, Revision, RunId, form, limits};
 
 use super::form::Form;
 use super::json;
@@ -116,7 +115,7 @@ impl Request {
 
     /// The form of a page. Browsers send `Origin` with each form, and the router reads no form without it.
     pub fn form(&self) -> Result<&Form, Problem> {
-        self.form.as_ref().ok_or_else(|| Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a form needs the header `Origin`"))
+        self.form.as_ref().ok_or_else(|| Problem::new(ErrorCode::CrossOrigin, "a form needs the header `Origin`"))
     }
 
     /// Whether a browser will show the response as a page. Not true for the requests of scripts.
@@ -135,7 +134,7 @@ impl Request {
     fn check_type(&self, allowed: &[&str]) -> Result<(), Problem> {
         let refuse = || {
             let detail = format!("the type of the body is not allowed. Send the header `Content-Type: {}`", allowed[0]);
-            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_type", detail)
+            Problem::new(ErrorCode::UnsupportedType, detail)
         };
         if self.headers.get(CONTENT_ENCODING).is_some_and(|coding| coding != "identity") {
             return Err(refuse());
@@ -169,7 +168,7 @@ pub async fn receive(headers: &HeaderMap, mut stream: BodyStream, body_ms: u64, 
     let mut body = Vec::new();
     loop {
         let chunk = match timeout_at(deadline, stream.next()).await {
-            Err(_) => return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")),
+            Err(_) => return Err(Problem::new(ErrorCode::BodyTimeout, "the body did not arrive in time")),
             Ok(Some(Err(_))) => return Err(Problem::malformed("the connection was lost while reading the body")),
             Ok(Some(Ok(chunk))) => chunk,
             Ok(None) => return Ok(body),
@@ -180,7 +179,7 @@ pub async fn receive(headers: &HeaderMap, mut stream: BodyStream, body_ms: u64, 
             return Err(too_large());
         }
         if !share.grow_to(bytes.saturating_sub(SMALL_BODY_BYTES) as u32) {
-            return Err(Problem::crowded("busy", "the server is reading too many large requests"));
+            return Err(Problem::crowded(ErrorCode::Busy, "the server is reading too many large requests"));
         }
         body.extend_from_slice(&chunk);
     }
@@ -188,7 +187,7 @@ pub async fn receive(headers: &HeaderMap, mut stream: BodyStream, body_ms: u64, 
 
 fn too_large() -> Problem {
     let detail = format!("the body is too large; allowed: {} bytes", limits::BODY_BYTES_MAX);
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with(|members| members.bytes_max = Some(limits::BODY_BYTES_MAX))
+    Problem::new(ErrorCode::BodyTooLarge, detail).with(|members| members.bytes_max = Some(limits::BODY_BYTES_MAX))
 }
 
 /// The value of a header that can occur once. Fails if it occurs twice or is not ASCII.

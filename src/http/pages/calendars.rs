@@ -13,7 +13,7 @@ use crate::message::query::{Query, decode, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError};
-use chrono_flow_model::{Calendar, CalendarRevision, Date, Window};
+use chrono_flow_model::{Calendar, CalendarRevision, Date, ErrorCode, Window};
 use chrono_flow_ui::pages::calendars::{CalendarPage, YEARS, calendar, calendars, day_in_words, question, week_in_words, year_link};
 use chrono_flow_ui::{self as ui, Question, calendar_link};
 
@@ -111,7 +111,7 @@ async fn delete(visit: &Visit<'_>, name: &str, form: &Form, address: &str) -> An
 /// The field `seen` has the edited part as the page showed it.
 fn edited(context: &Context, old: &Calendar, form: &Form) -> Result<Calendar, Problem> {
     let (mut new, seen) = (old.clone(), decode(form.text("seen"), false).unwrap_or_default());
-    let invalid = |why: String| Problem::unprocessable("invalid_value", why);
+    let invalid = |why: String| Problem::new(ErrorCode::InvalidValue, why);
     let unchanged = |now: String| match now == seen {
         true => Ok(()),
         false => Err(Problem::stale(format!("Somebody has just changed this to {now}. Save again to replace their change."))),
@@ -160,6 +160,6 @@ fn checked(context: &Context, object: Value) -> Result<Calendar, Problem> {
 }
 
 fn find(context: &Context, name: &str) -> Result<Arc<CalendarRevision>, Problem> {
-    let missing = || Problem::new(StatusCode::NOT_FOUND, "no_such_calendar", format!("there is no calendar `{name}`"));
+    let missing = || Problem::new(ErrorCode::NoSuchCalendar, format!("there is no calendar `{name}`"));
     context.engine.calendar(name, None).ok_or_else(missing)
 }

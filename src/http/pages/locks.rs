@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use hyper::StatusCode;
-
 use crate::context::Context;
 use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_interface::EngineError;
-use chrono_flow_model::LockInfo;
+use chrono_flow_model::{ErrorCode, LockInfo};
 use chrono_flow_ui::lock_link;
 use chrono_flow_ui::pages::locks::{ROWS_SHOWN, lock, locks};
 
@@ -50,5 +48,5 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
 fn find(context: &Context, typed: &str) -> Result<LockInfo, Problem> {
     let name = context.engine.lock_meant(typed);
     let found = context.engine.locks().into_iter().find(|lock| lock.name == name);
-    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_lock", format!("there is no lock `{name}`")))
+    found.ok_or_else(|| Problem::new(ErrorCode::NoSuchLock, format!("there is no lock `{name}`")))
 }

@@ -13,7 +13,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
-use chrono_flow_model::{JobId, Run, RunId, RunState};
+use chrono_flow_model::{ErrorCode, JobId, Run, RunId, RunState};
 use chrono_flow_store::{JobFilter, RunCursor, RunSelection};
 use chrono_flow_ui::pages::runs::{Choices, Filters, groups};
 use chrono_flow_ui::{self as ui, RunsPage};
@@ -47,7 +47,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     match context.refreshes.share(visit.refresh_key(&request), content(&visit, show, filters, query.one("cursor")?)).await {
         Ok(main) => visit.show("runs", "Runs", &main),
         // The form keeps all input.
-        Err(problem) if problem.code == "invalid_parameter" => {
+        Err(problem) if problem.is(ErrorCode::InvalidParameter) => {
             let wrong = Some((problem.members.parameter.as_deref().unwrap_or_default(), problem.detail.as_str()));
             let page = RunsPage { show, filters, choices: choices(&context).await, wrong, ..RunsPage::default() };
             visit.answer(problem.status, "runs", "Runs", &ui::runs(&page, &visit.clock))

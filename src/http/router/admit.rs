@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use hyper::StatusCode;
-
 use crate::api::lookup;
 use crate::auth::caller::Caller;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::routes::route::Route;
-use chrono_flow_model::{JobId, Permit};
+use chrono_flow_model::{ErrorCode, JobId, Permit};
 
 /// Checks that the caller may use the route. Returns the context for this caller, and the query. Changes a name in the path to its
 /// stored spelling.
@@ -36,7 +34,7 @@ fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Resul
     let (Some(needed), Some(value)) = (route.permit, path_values.first()) else { return Ok(()) };
     if route.pattern.starts_with("/folders/") {
         return match context.caller.rights.over_folder(value.trim_end_matches('/')) {
-            own if !own.has(Permit::See) => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
+            own if !own.has(Permit::See) => Err(Problem::new(ErrorCode::NoSuchFolder, "there is no such folder")),
             own if !own.has(needed) => Err(Problem::forbidden(format!("this needs {} on the folder `{value}`", needed.in_words()))),
             _ => Ok(()),
         };

@@ -12,7 +12,6 @@ use log::{debug, warn};
 use warp::host::Authority;
 use warp::reply::Response;
 
-use crate::api::cluster::health;
 use crate::auth::origin::{self, Way};
 use crate::auth::peer::Peer;
 use crate::context::Context;
@@ -26,6 +25,7 @@ use crate::message::request::{self, BodyStream, Request};
 use crate::pages::visit::Visit;
 use crate::routes::find::{Found, find};
 use crate::routes::route::Route;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_platform::telemetry::metrics;
 
 use super::admit::admit;
@@ -59,7 +59,7 @@ pub async fn answer(context: Arc<Context>, mut incoming: Incoming) -> Response {
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::internal(format_args!("{method} {path} panicked"))),
     };
-    let is_probe = matches!(&outcome, Err(problem) if problem.code == health::NOT_READY);
+    let is_probe = matches!(&outcome, Err(problem) if problem.is(ErrorCode::NotReady));
     let response = prefix::add(&shared.site, outcome.unwrap_or_else(reply::problem)).await;
     let status = response.status();
     if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
@@ -103,7 +103,7 @@ async fn only_hooks(context: Arc<Context>, incoming: Incoming, found: &OnceLock<
         _ if incoming.path.starts_with("/hooks/") && incoming.method != Method::POST => {
             Err(Problem::method_not_allowed(incoming.method.as_str(), "POST"))
         }
-        _ => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_path", "this address serves only `POST /hooks/NAME`")),
+        _ => Err(Problem::new(ErrorCode::NoSuchPath, "this address serves only `POST /hooks/NAME`")),
     }
 }
 

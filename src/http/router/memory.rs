@@ -15,7 +15,7 @@ use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::reply::Answer;
 use crate::routes::route::Route;
-use chrono_flow_model::limits;
+use chrono_flow_model::{ErrorCode, limits};
 
 use super::revocation::until_revoked;
 
@@ -31,7 +31,7 @@ const FREE_MEMORY_EVERY_MS: u64 = 50;
 pub async fn answer(context: Arc<Context>, team: &Team, bytes: u32, create: impl Future<Output = Answer>) -> Answer {
     let mut share = team.answers.share();
     if !grow(&context, team, &mut share, bytes).await {
-        return Err(Problem::crowded("busy", "the server is sending too many large responses"));
+        return Err(Problem::crowded(ErrorCode::Busy, "the server is sending too many large responses"));
     }
     let mut response = until_revoked(context.clone(), create.await?);
     if let Some(bytes) = response.body().size_hint().exact() {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use futures::future::BoxFuture;
-use hyper::StatusCode;
 
 use crate::message::problem::Problem;
 use crate::message::reply::Answer;
 use crate::routes::route::Route;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::budget::{Abandoned, Budget};
 use chrono_flow_platform::os::team_threads::TeamThreads;
 
@@ -39,7 +39,7 @@ async fn within(threads: Arc<TeamThreads>, budget: Budget, mut answer: BoxFuture
 fn too_costly() -> Problem {
     let detail =
         "this request needs too much work, because calendars move very many runs. Ask for fewer jobs or runs, or for a shorter time";
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "too_costly", detail)
+    Problem::new(ErrorCode::TooCostly, detail)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Begins a TLS connection of the API.
 
+use chrono_flow_model::ErrorCode;
 use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -31,7 +32,8 @@ pub async fn accept(mut stream: TcpStream, tls: Option<TlsAcceptor>) -> io::Resu
 
 fn needs_tls() -> String {
     let detail = "this server needs TLS. Use https:// instead of http://";
-    let body = format!("{{\"status\":400,\"code\":\"needs_tls\",\"detail\":\"{detail}\"}}\n");
+    let code = ErrorCode::NeedsTls.name();
+    let body = format!("{{\"status\":400,\"code\":\"{code}\",\"detail\":\"{detail}\"}}\n");
     let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\nconnection: close";
     format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
 }

@@ -4,12 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::UnixMs;
+use crate::{TroubleCode, UnixMs};
 
 /// The key for `heartbeat_url`. No target has this name.
 pub const HEARTBEAT: &str = "";
-/// The code of the trouble of a target that accepts no messages.
-pub const TARGET_FAILING: &str = "target_failing";
 /// How long later messages don't hide a dropped one. `cluster_to` and Prometheus report only troubles that last for minutes.
 const DROPPED_SHOWN_MS: i64 = 600_000;
 
@@ -57,7 +55,7 @@ impl Health {
 
 /// Whether a trouble, given as its code and subject, says that this target accepts no messages.
 pub fn is_failure_of(trouble: &str, target: &str) -> bool {
-    trouble.split_once(' ') == Some((TARGET_FAILING, target))
+    trouble.split_once(' ') == Some((TroubleCode::TargetFailing.name(), target))
 }
 
 #[cfg(test)]

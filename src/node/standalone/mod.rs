@@ -37,7 +37,7 @@ use chrono_flow_driver::{self as driver, EngineHandle, IN_PROCESS, Machine};
 use chrono_flow_http as http;
 use chrono_flow_interface::{ClusterApi, EngineSlot};
 use chrono_flow_model::worker::OWN_WORKER;
-use chrono_flow_model::{ClusterId, NodeId, WorkerId};
+use chrono_flow_model::{ClusterId, NodeId, TroubleCode, WorkerId};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::os::disk;
 use chrono_flow_platform::os::memory::give_back_memory;
@@ -199,7 +199,7 @@ async fn wait_until_ready(engine: &EngineHandle, agent: Option<&Agent>, has_fail
     let is_ready = || match agent {
         // The ledger may still have the session of the last process.
         Some(agent) => engine.cluster().is_ready() && (agent.status().session.is_some() || engine.hold().is_some()),
-        None => engine.cluster().troubles.iter().all(|trouble| trouble.blocks.is_none() || trouble.code == "no_worker"),
+        None => engine.cluster().troubles.iter().all(|trouble| trouble.blocks.is_none() || trouble.is(TroubleCode::NoWorker)),
     };
     while !is_ready() && !has_failed() && tokio::time::Instant::now() < patience {
         tokio::time::sleep(Duration::from_millis(5)).await;

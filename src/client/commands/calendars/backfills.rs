@@ -15,7 +15,7 @@ use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{BackfillPreview, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
+use chrono_flow_model::{BackfillPreview, BackfillRequest, BackfillState, ErrorCode, JobId, Only, RunId, UnixMs};
 
 /// The number of times in a preview, unless it is wide.
 const INSTANTS_SHOWN: usize = 10;
@@ -158,7 +158,9 @@ pub fn look_up(api: &Api, typed: &str) -> Result<RunId, Failure> {
             all.sort_by_key(|it| it.ended_at.is_some());
             all.truncate(all.partition_point(|it| it.ended_at.is_none()).max(1));
         }
-        Err(absent) if absent.is("no_such_job") => all.retain(|it| typed.len() >= PREFIX_CHARS_MIN && it.id.to_string().starts_with(typed)),
+        Err(absent) if absent.is(ErrorCode::NoSuchJob) => {
+            all.retain(|it| typed.len() >= PREFIX_CHARS_MIN && it.id.to_string().starts_with(typed))
+        }
         Err(other) => return Err(other),
     }
     match &all[..] {

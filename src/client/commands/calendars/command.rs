@@ -6,6 +6,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, or_empty, warn};
 use crate::times;
 use chrono_flow_api::views::calendars::CalendarView;
+use chrono_flow_model::ErrorCode;
 
 use super::edit::{self, entries, path, weekdays};
 
@@ -26,7 +27,7 @@ pub fn run(api: &Api, screen: &Screen, command: CalendarCommand) -> Outcome {
         CalendarCommand::Import(command) => edit::import(api, screen, *command),
         CalendarCommand::Delete { calendars } => {
             for name in calendars {
-                api.delete(path(&name)?, "no_such_calendar")?;
+                api.delete(path(&name)?, ErrorCode::NoSuchCalendar)?;
                 if !screen.is_json() {
                     screen.line(format_args!("calendar `{name}` deleted"))?;
                 }

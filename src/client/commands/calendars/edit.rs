@@ -13,7 +13,7 @@ use chrono_flow_documents::calendars::holidays::{self, Choices, Report, Sort};
 use chrono_flow_documents::kinds::{CALENDAR, Kind};
 use chrono_flow_model::input::dates::DateOrder;
 use chrono_flow_model::limits::SMALL_FILE_BYTES_MAX;
-use chrono_flow_model::{Calendar, Date, Revision, UnixMs, Window};
+use chrono_flow_model::{Calendar, Date, ErrorCode, Revision, UnixMs, Window};
 use chrono_flow_platform::os::files;
 
 /// A calendar as it was read.
@@ -151,7 +151,7 @@ impl Stored {
     fn read(api: &Api, name: &str) -> Result<Stored, Failure> {
         let path = path(name)?;
         let answer = match api.get(&path) {
-            Err(absent) if absent.is("no_such_calendar") => {
+            Err(absent) if absent.is(ErrorCode::NoSuchCalendar) => {
                 return Ok(Stored { path, revision: None, calendar: Calendar::default(), fields: Map::new() });
             }
             answer => answer?,

@@ -9,7 +9,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
 use chrono_flow_api::views::calendars::SkipRequest;
-use chrono_flow_model::SkipOrder;
+use chrono_flow_model::{ErrorCode, SkipOrder};
 
 pub fn run(api: &Api, screen: &Screen, command: &JobSkip) -> Outcome {
     let found = Found::look_up(api, &command.job)?;
@@ -33,6 +33,6 @@ pub fn run(api: &Api, screen: &Screen, command: &JobSkip) -> Outcome {
     let is_meant = |skip: &SkipOrder| at.is_none_or(|at| skip.instants().any(|own| (0..1_000).contains(&own.since(at))));
     let none = || Failure::Failed(format!("{} has no such skip of a coming run. --list shows its skips", found.shown()));
     let skip = api.get(&path)?.read::<Vec<_>>()?.into_iter().find(is_meant).ok_or_else(none).inspect_err(name_zone)?;
-    api.delete(format!("{path}/{}", skip.at), "no_such_skip")?;
+    api.delete(format!("{path}/{}", skip.at), ErrorCode::NoSuchSkip)?;
     if screen.is_json() { screen.json(&json!(skip).to_string()) } else { say(&skip, "is no longer skipped") }.map(|()| 0)
 }

@@ -14,7 +14,7 @@ use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_documents::kinds::{HOOK, Kind};
 use chrono_flow_model::hooks::{CallCount, Hook, HookInfo, HookKey};
-use chrono_flow_model::{JobId, input};
+use chrono_flow_model::{ErrorCode, JobId, input};
 
 /// The names of the hooks that start this job, as far as the caller may see them. An older server has none.
 pub fn starting(api: &Api, job: JobId) -> Vec<String> {
@@ -39,7 +39,7 @@ pub fn run(api: &Api, screen: &Screen, command: HookCommand) -> Outcome {
         }
         HookCommand::Delete { names } => {
             for name in names {
-                api.delete(address("hooks", &name)?, "no_such_hook")?;
+                api.delete(address("hooks", &name)?, ErrorCode::NoSuchHook)?;
                 if !screen.is_json() {
                     screen.line(format_args!("hook `{name}` deleted"))?;
                 }
@@ -61,8 +61,10 @@ fn set(api: &Api, screen: &Screen, command: HookSet) -> Outcome {
     let address = address("hooks", &command.name)?;
     // It stays JSON, so that the fields of a newer server are kept.
     let old = match api.get(&address) {
-        Err(absent) if absent.is("no_such_hook") && command.job.is_none() => return Err(Failure::Usage("a new hook needs --job".into())),
-        Err(absent) if absent.is("no_such_hook") => None,
+        Err(absent) if absent.is(ErrorCode::NoSuchHook) && command.job.is_none() => {
+            return Err(Failure::Usage("a new hook needs --job".into()));
+        }
+        Err(absent) if absent.is(ErrorCode::NoSuchHook) => None,
         answer => Some(Kind::of_key(HOOK).fields(&answer?.read()?)),
     };
     let expects_key = old.is_none() && command.key_file.is_none();

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{JobId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{ErrorCode, JobId, RunState, Trigger, UnixMs};
 use chrono_flow_platform::os::clock::wall_now;
 
 use super::describe::{ending, is_final};
@@ -69,7 +69,7 @@ pub fn meant(api: &Api, typed: &str, which: Which) -> Result<Meant, Failure> {
     };
     match Found::look_up(api, typed) {
         Ok(found) => Ok(Meant::Job(Box::new(found))),
-        Err(failure) if !failure.is("no_such_job") && !may_begin_an_id => Err(failure),
+        Err(failure) if !failure.is(ErrorCode::NoSuchJob) && !may_begin_an_id => Err(failure),
         Err(_) if may_begin_an_id && !is_run_first && which != Which::Previous => {
             beginning_with(api, typed, which)?.map(Meant::Run).ok_or(unknown)
         }

@@ -13,8 +13,8 @@ use crate::screen::{Screen, note};
 use crate::times;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::{MatchingLine, OutputSearch};
-use chrono_flow_model::RunId;
 use chrono_flow_model::text::shell::flag;
+use chrono_flow_model::{ErrorCode, RunId};
 
 use super::selection::{Selection, job_id};
 
@@ -28,7 +28,7 @@ const GAPS_NAMED_MAX: usize = 5;
 /// As for grep, the exit code 1 means only that no line matches.
 pub fn grep(api: &Api, screen: &Screen, command: &RunGrep) -> Outcome {
     search(api, screen, command).map_err(|failure| match failure {
-        _ if failure.is("unknown_parameter") || failure.is("no_such_run") => {
+        _ if failure.is(ErrorCode::UnknownParameter) || failure.is(ErrorCode::NoSuchRun) => {
             Failure::Usage("this server is too old to search the output. Upgrade it, or use `chrono-flow run logs`".to_owned())
         }
         _ if failure.exit_code() == 1 => Failure::Usage(failure.to_string()),

@@ -14,7 +14,7 @@ use crate::{hints, many, times};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::{Reason, RunId, RunState};
+use chrono_flow_model::{ErrorCode, Reason, RunId, RunState};
 
 use super::describe::{cpu, memory, reasons, took, verdict};
 use super::member::Member;
@@ -31,7 +31,7 @@ pub fn list(api: &Api, screen: &Screen, command: &RunList) -> Outcome {
     let mut selection = Selection::new(api, screen, command)?;
     let path = job_id(api, command.job.as_ref())?.map_or("/runs".to_owned(), |job| format!("/jobs/{job}/runs"));
     let is_from_ledger = match print(api, screen, &path, &selection, command.count) {
-        Err(failure) if failure.is("unknown_parameter") => {
+        Err(failure) if failure.is(ErrorCode::UnknownParameter) => {
             selection = selection.for_older_server(api)?;
             print(api, screen, &path, &selection, command.count)
         }

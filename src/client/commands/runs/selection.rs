@@ -10,8 +10,8 @@ use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::{hints, times};
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
-use chrono_flow_model::JobId;
 use chrono_flow_model::text::shell::flag;
+use chrono_flow_model::{ErrorCode, JobId};
 
 /// The filters that releases 1 and 2 refuse.
 const NEWER: [&str; 4] = ["folder", "job_name", "worker", "trigger"];
@@ -87,9 +87,9 @@ pub fn job_id(api: &Api, typed: Option<&String>) -> Result<Option<String>, Failu
     let Some(typed) = typed else { return Ok(None) };
     match is_digits(typed).then(|| api.get(format!("/jobs/{typed}/runs?limit=1"))) {
         Some(Ok(_)) => Ok(Some(typed.clone())),
-        Some(Err(failure)) if !failure.is("no_such_job") => Err(failure),
+        Some(Err(failure)) if !failure.is(ErrorCode::NoSuchJob) => Err(failure),
         _ => match Found::look_up(api, typed) {
-            Err(failure) if failure.is("no_such_job") && !is_digits(typed) => Err(Failure::Failed(format!(
+            Err(failure) if failure.is(ErrorCode::NoSuchJob) && !is_digits(typed) => Err(Failure::Failed(format!(
                 "{failure}\nIf the job was deleted, `run list` finds its runs with {}",
                 flag("--job-name", typed)
             ))),

@@ -10,6 +10,7 @@ use crate::screen::{Screen, note, or_empty, pairs};
 use crate::times;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::jobs::timers::{SetTimer, TimerQueueView, TimerState, TimerView};
+use chrono_flow_model::ErrorCode;
 
 use super::occurrences::timers::{dismiss, repeat};
 use super::start::read_pairs;
@@ -25,7 +26,7 @@ pub fn run(api: &Api, screen: &Screen, command: TimerCommand) -> Outcome {
         TimerCommand::Delete { job, keys } => {
             let found = Found::look_up(api, &job)?;
             screen.each(&keys, |key| {
-                api.delete(address(&found, key)?, "no_such_timer")?;
+                api.delete(address(&found, key)?, ErrorCode::NoSuchTimer)?;
                 if screen.is_json() { Ok(()) } else { screen.line(format_args!("timer `{key}` deleted; it will not run")) }
             })
         }

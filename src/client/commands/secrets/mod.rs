@@ -13,6 +13,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::input::encoding;
 use chrono_flow_model::limits::ENV_BYTES_MAX;
 use chrono_flow_platform::os::files;
@@ -38,7 +39,7 @@ pub fn run(api: &Api, screen: &Screen, command: SecretCommand) -> Outcome {
         }
         SecretCommand::Delete { paths, force } => {
             for path in paths {
-                api.delete(format!("{}?force={force}", address(&path)?), "no_such_secret")?;
+                api.delete(format!("{}?force={force}", address(&path)?), ErrorCode::NoSuchSecret)?;
                 if !screen.is_json() {
                     screen.line(format_args!("secret `{path}` deleted"))?;
                 }

@@ -14,7 +14,7 @@ use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::limits::{BACKFILL_INSTANTS_MAX, PREVIEW_FIRES_MAX};
 use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::{
-    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, RunId, UnixMs,
+    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, ErrorCode, Job, JobId, RunId, UnixMs,
 };
 
 /// The number of instants in one look at the history.
@@ -36,7 +36,7 @@ pub async fn preview(engine: &EngineHandle, job: JobId, request: BackfillRequest
         preview.due += due.len() as u64;
         if preview.due > BACKFILL_INSTANTS_MAX {
             let cause = format!("the job is due more than {BACKFILL_INSTANTS_MAX} times from {from} until {until}, which is the limit");
-            return Err(FlowError::new("backfill_too_large", cause, "Split the time into several backfills").at("from").into());
+            return Err(FlowError::new(ErrorCode::BackfillTooLarge, cause, "Split the time into several backfills").at("from").into());
         }
         span = span.end..rest.peek().map_or(until, |next| next.at);
         let chosen = history::choose(inner, &job, request.only, span.clone(), &due).await?;
@@ -78,13 +78,17 @@ pub async fn redone_by_hand(engine: &EngineHandle, job: JobId, preview: &Backfil
 }
 
 fn check(ledger: &Ledger, job: &Job, &BackfillRequest { from, until, .. }: &BackfillRequest, now: UnixMs) -> Result<(), EngineError> {
-    let wrong = |field: &str, cause: String, advice| FlowError::new("invalid_value", cause, advice).at(field);
+    let wrong = |field: &str, cause: String, advice| FlowError::new(ErrorCode::InvalidValue, cause, advice).at(field);
     let error = if ledger.on_hold_since().is_some() {
         return Err(EngineError::Conflict(ON_HOLD.into()));
     } else if !job.spec.after.is_empty() {
-        FlowError::new("no_schedule", "the job is a step of a flow, so it has no instants of its own", "Backfill the root of the flow")
+        FlowError::new(
+            ErrorCode::NoSchedule,
+            "the job is a step of a flow, so it has no instants of its own",
+            "Backfill the root of the flow",
+        )
     } else if job.spec.schedule.is_none() && job.spec.at.is_none() {
-        FlowError::new("no_schedule", "the job has no schedule, so it has no past instants", "Start a manual run instead")
+        FlowError::new(ErrorCode::NoSchedule, "the job has no schedule, so it has no past instants", "Start a manual run instead")
     } else if from >= now || from < UnixMs(0) {
         wrong("from", format!("`from` is {from}"), "A backfill is for the time between 1970 and now")
     } else if until <= from {

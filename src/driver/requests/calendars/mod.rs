@@ -16,7 +16,8 @@ use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::{
-    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, Job, JobId, RunId, SkipOrder, UnixMs,
+    AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, ErrorCode, Job, JobId, RunId, SkipOrder,
+    UnixMs,
 };
 
 use super::flows::refusals::{Subject, refusal};
@@ -52,7 +53,7 @@ impl CalendarsApi for EngineHandle {
             let cause = format!(
                 "the name of a calendar is a path of up to {NAME_CHARS_MAX} characters, without blank parts and control characters"
             );
-            return Err(FlowError::new("invalid_value", cause, "Use a name such as `de` or `billing/bank-days`").at("name").into());
+            return Err(FlowError::new(ErrorCode::InvalidValue, cause, "Use a name such as `de` or `billing/bank-days`").at("name").into());
         }
         self.inner.catch_up().await;
         let old = self.calendar(&name, None);
@@ -93,8 +94,9 @@ impl CalendarsApi for EngineHandle {
             let found = at.map_or(marks.skips.get_next(&now).map(|(_, skip)| skip), |at| marks.skip_at(at));
             // An edit may have moved the fire since it was skipped.
             let found = found.or_else(|| marks.skip_at(run_to_skip(&ledger, &job, at, now).ok()?.moved_from?));
-            let none =
-                || FlowError::new("no_such_skip", "no such run of the job is marked to be skipped", "List its skips to see their times");
+            let none = || {
+                FlowError::new(ErrorCode::NoSuchSkip, "no such run of the job is marked to be skipped", "List its skips to see their times")
+            };
             SkipOrder::clone(found.ok_or_else(none)?)
         } else {
             let Due { at, moved_from } = run_to_skip(&ledger, &job, at, now)?;
@@ -145,8 +147,9 @@ fn run_to_skip(ledger: &Ledger, job: &Job, at: Option<UnixMs>, now: UnixMs) -> R
     let decided_up_to = ledger.decided_up_to(job.id);
     let next = |after: UnixMs| agenda.clone().runs(decided_up_to, after).next();
     let Some(at) = at else {
-        return next(now)
-            .ok_or_else(|| FlowError::new("no_such_fire", "the job has no further scheduled run", "There is nothing to skip").into());
+        return next(now).ok_or_else(|| {
+            FlowError::new(ErrorCode::NoSuchFire, "the job has no further scheduled run", "There is nothing to skip").into()
+        });
     };
     let coming = agenda.clone().walk(decided_up_to.max(at - i64::from(MOVE_DAYS_MAX + 2) * DAY_MS), at);
     let mut moves = coming.filter_map(|entry| if let Entry::Moved(moved) = entry { Some(moved) } else { None });
@@ -157,7 +160,7 @@ fn run_to_skip(ledger: &Ledger, job: &Job, at: Option<UnixMs>, now: UnixMs) -> R
         _ if at <= now.max(decided_up_to) => refusal(ledger, Unfit::TooLate, &Subject { due: Some((at, false)), ..Subject::default() }),
         next => FlowError {
             suggestion: next.map(|due| due.at.to_string()),
-            ..FlowError::new("no_such_fire", format!("no run of the job is due at {at}"), "It has no later run either").at("at")
+            ..FlowError::new(ErrorCode::NoSuchFire, format!("no run of the job is due at {at}"), "It has no later run either").at("at")
         },
     });
     Ok(found?)

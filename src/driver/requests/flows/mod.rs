@@ -17,7 +17,8 @@ use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{
-    AuditObject, Flow, Job, JobFlow, JobId, JobSpec, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values, Warning,
+    AuditObject, ErrorCode, Flow, Job, JobFlow, JobId, JobSpec, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values,
+    Warning,
 };
 
 use super::old_defaults;
@@ -128,7 +129,9 @@ impl FlowsApi for EngineHandle {
         if !is_path(&name) || name.chars().any(char::is_control) || name.chars().count() > NAME_CHARS_MAX {
             let cause =
                 format!("the name of a lock is a path of up to {NAME_CHARS_MAX} characters, without blank parts and control characters");
-            return Err(FlowError::new("invalid_value", cause, "Use a name such as `warehouse` or `billing/database`").at("name").into());
+            return Err(FlowError::new(ErrorCode::InvalidValue, cause, "Use a name such as `warehouse` or `billing/database`")
+                .at("name")
+                .into());
         }
         let ledger = self.inner.shared.ledger();
         if lock.is_some()

@@ -10,7 +10,7 @@ use crate::state::shared::EngineState;
 use chrono_flow_interface::{EngineError, FlowError, JobChange};
 use chrono_flow_ledger::{Command, Ledger, Reply, TimerCommand};
 use chrono_flow_model::level::TIMERS;
-use chrono_flow_model::{JobId, JobSpec, Values};
+use chrono_flow_model::{ErrorCode, JobId, JobSpec, Values};
 
 /// After the first try, the ledger holds back new timers.
 const TRIES: usize = 4;
@@ -61,7 +61,7 @@ impl ParameterEdit {
             format!("the parameters of {count} of the timers and deliveries of an earlier step would be invalid")
         };
         let advice = "Replace them first, or force the change: a refused value fails its run, and an unknown one is left out";
-        Err(FlowError::new("has_timers", cause, advice).into())
+        Err(FlowError::new(ErrorCode::HasTimers, cause, advice).into())
     }
 }
 

@@ -6,7 +6,7 @@ use chrono_flow_ledger::{Ledger, TimerResult};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::{ENV_BYTES_MAX, TIMER_AHEAD_YEARS_MAX, TIMER_KEY_BYTES_MAX, TIMER_PAST_MS, TIMERS_BYTES_MAX};
 use chrono_flow_model::runs::timer::is_key;
-use chrono_flow_model::{JobId, TimerEdit, UnixMs, Values};
+use chrono_flow_model::{ErrorCode, JobId, TimerEdit, UnixMs, Values};
 
 const YEAR_MS: i64 = 366 * 24 * 3_600_000;
 
@@ -43,11 +43,11 @@ fn check_text(parameters: &Values) -> Result<(), EngineError> {
 }
 
 fn invalid(field: &str, cause: String) -> EngineError {
-    FlowError::new("invalid_value", cause, "Nothing was changed").at(field).into()
+    FlowError::new(ErrorCode::InvalidValue, cause, "Nothing was changed").at(field).into()
 }
 
 pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerEdited, EngineError> {
-    let too_many = |cause: String, advice| Err(FlowError::new("too_many_timers", cause, advice).into());
+    let too_many = |cause: String, advice| Err(FlowError::new(ErrorCode::TooManyTimers, cause, advice).into());
     match result {
         TimerResult::Created => Ok(TimerEdited::Created),
         TimerResult::Replaced => Ok(TimerEdited::Replaced),
@@ -55,12 +55,13 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
         TimerResult::Repeated => Ok(TimerEdited::Repeated),
         TimerResult::Missing => {
             let advice = "For the delivery of a hook, give its `run_id`. If it has ended, its run is in the history";
-            Err(FlowError::new("no_such_timer", "the job has no timer with this key", advice).into())
+            Err(FlowError::new(ErrorCode::NoSuchTimer, "the job has no timer with this key", advice).into())
         }
         TimerResult::TooLate => {
             let advice =
                 "If it has not ended, it can be cancelled. If it has failed, `run mark-done` gives it up. A further run needs another key";
-            Err(FlowError::new("too_late", "it is too late: the run of this timer has gone to a worker, or has ended", advice).into())
+            Err(FlowError::new(ErrorCode::TooLate, "it is too late: the run of this timer has gone to a worker, or has ended", advice)
+                .into())
         }
         TimerResult::TooOld => Err(invalid("at", format!("`at` is more than {} minutes ago", TIMER_PAST_MS / 60_000))),
         TimerResult::NotOwner => {

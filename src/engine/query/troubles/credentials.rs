@@ -8,7 +8,7 @@ use chrono_flow_model::settings::TOKEN_USED;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::{ENDS_SOON_MS, trouble};
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{Invitation, Token, Trouble, UnixMs};
+use chrono_flow_model::{Invitation, Token, Trouble, TroubleCode, UnixMs};
 
 /// How long before its end a credential with this life is a trouble. One for a day or less is meant to end.
 fn warning_ms(began: UnixMs, ends: UnixMs) -> Option<i64> {
@@ -30,7 +30,7 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
 pub fn of_token(ledger: &Ledger, id: &str, now: UnixMs) -> Option<Trouble> {
     let (token, used_at) = ledger.token(id).zip(ledger.value(TOKEN_USED, id))?;
     warning_ms(token.created_at, token.expires_at).filter(|ms| now.since(used_at) < *ms)?;
-    let found = trouble("token_ends", &format!("the token `{}` is in use, and {}", token.name, end(token.expires_at, now)))
+    let found = trouble(TroubleCode::TokenEnds, &format!("the token `{}` is in use, and {}", token.name, end(token.expires_at, now)))
         .about(id)
         .means("From then on, the server refuses its requests.")
         .advise_command("Give its user a new token. Then revoke this one", &format!("token revoke {}", operand(id)));
@@ -50,10 +50,13 @@ fn of_invitations(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
         let joined = || ledger.members_by_invitation().filter(|(_, it)| *it.invitation == *hash).map(|(_, it)| it.joined_at).min();
         warning_ms(invitation.first_used_at.or_else(joined)?, invitation.expires_at).filter(|ms| left_ms < *ms)?;
         let names = &invitation.worker;
-        let found = trouble("invitation_ends", &format!("the invitation for `{names}` is in use, and {}", end(invitation.expires_at, now)))
-            .about(names)
-            .means("From then on, no new machine can join by it. Workers that have joined stay.")
-            .advise_command("Create a new one for these names. If none is needed", &format!("worker revoke {}", operand(names)));
+        let found = trouble(
+            TroubleCode::InvitationEnds,
+            &format!("the invitation for `{names}` is in use, and {}", end(invitation.expires_at, now)),
+        )
+        .about(names)
+        .means("From then on, no new machine can join by it. Workers that have joined stay.")
+        .advise_command("Create a new one for these names. If none is needed", &format!("worker revoke {}", operand(names)));
         Some(found)
     };
     last.into_values().filter_map(of_one).collect()

@@ -2,7 +2,7 @@
 
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::{ENDS_SOON_MS, Finding, trouble};
-use chrono_flow_model::{Trouble, UnixMs};
+use chrono_flow_model::{Trouble, TroubleCode, UnixMs};
 
 use super::facts::{Facts, HostFacts};
 
@@ -40,7 +40,7 @@ pub(super) fn hosts(facts: &Facts) -> Vec<Trouble> {
     found.extend(facts.of_controllers.iter().map(|(id, finding)| on(of_finding(finding, facts.now), &format!("controller {id}"))));
     found.extend(facts.of_workers.iter().map(|(worker, finding)| {
         match finding {
-            Finding::DiskLow => trouble("worker_disk_filling", &format!("the disk of worker {worker} is nearly full"))
+            Finding::DiskLow => trouble(TroubleCode::WorkerDiskFilling, &format!("the disk of worker {worker} is nearly full"))
                 .about(worker)
                 .means("Long output of its runs is lost. When the disk is full, the worker takes no runs.")
                 .advise("Free some space on the disk with its data directory."),
@@ -48,17 +48,17 @@ pub(super) fn hosts(facts: &Facts) -> Vec<Trouble> {
         }
     }));
     found.extend(facts.drops_output.then(|| {
-        trouble("output_dropped", "the output of runs is not stored, because the disk is nearly full")
+        trouble(TroubleCode::OutputDropped, "the output of runs is not stored, because the disk is nearly full")
             .means("Jobs run as usual, and their results are recorded. The output of these runs is lost for good.")
             .advise("Free some space on the disk with the data directory, or restart with a lower --history-bytes.")
     }));
     found.extend(premises.is_open.then(|| {
-        trouble("api_open", "the API is open: everybody who reaches it can run commands (--http-open)")
+        trouble(TroubleCode::ApiOpen, "the API is open: everybody who reaches it can run commands (--http-open)")
             .means("Callers need no token.")
             .advise("Create tokens, and remove --http-open. Keep it only behind a proxy that checks its callers.")
     }));
     found.extend((!premises.old_secret.is_empty()).then(|| {
-        trouble("old_secret", &format!("these nodes still use the old cluster secret: {}", premises.old_secret.join(", ")))
+        trouble(TroubleCode::OldSecret, &format!("these nodes still use the old cluster secret: {}", premises.old_secret.join(", ")))
             .means("If you delete the old secret now, these nodes can't connect, and these invitations no longer work.")
             .advise(
                 "Give them the new secret. Invited workers get it by themselves within an hour, so start those that are stopped, or \
@@ -79,7 +79,7 @@ fn of_finding(finding: &Finding, now: UnixMs) -> Trouble {
         Finding::DiskLow => disk_filling("is nearly full"),
         Finding::CertificateEnds { whose, at } => {
             let end = if *at > now { format!("expires at {at}") } else { "has expired".to_owned() };
-            trouble("certificate_ends", &format!("the certificate of {whose} {end}"))
+            trouble(TroubleCode::CertificateEnds, &format!("the certificate of {whose} {end}"))
                 .about(whose)
                 .means("Clients and nodes refuse an expired certificate.")
                 .advise(
@@ -87,19 +87,21 @@ fn of_finding(finding: &Finding, now: UnixMs) -> Trouble {
                 )
         }
         Finding::DatabaseInPlainText { why } => {
-            trouble("database_not_encrypted", &format!("the connection to the database has fallen back to plain text: {why}"))
+            trouble(TroubleCode::DatabaseNotEncrypted, &format!("the connection to the database has fallen back to plain text: {why}"))
                 .means("Whoever is on the way can read jobs, their variables and their output.")
                 .advise("Mend the cause, add sslmode=verify-full to the URL, and restart. In a trusted network, use sslmode=disable.")
         }
-        Finding::SecretReadable { path } => trouble("secret_readable", &format!("all users of the machine can read the secret in {path}"))
-            .about(path)
-            .means("They can use it to act as this node, or to read what it protects.")
-            .advise(&format!("Run chmod o-r {}. If somebody may have read the file, replace the secret.", operand(path))),
+        Finding::SecretReadable { path } => {
+            trouble(TroubleCode::SecretReadable, &format!("all users of the machine can read the secret in {path}"))
+                .about(path)
+                .means("They can use it to act as this node, or to read what it protects.")
+                .advise(&format!("Run chmod o-r {}. If somebody may have read the file, replace the secret.", operand(path)))
+        }
     }
 }
 
 fn disk_filling(state: &str) -> Trouble {
-    trouble("disk_filling", &format!("the disk with the data directory {state}"))
+    trouble(TroubleCode::DiskFilling, &format!("the disk with the data directory {state}"))
         .means("When it is full, this controller stops.")
         .advise("Free some space on this disk.")
 }

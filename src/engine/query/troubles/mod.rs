@@ -21,7 +21,7 @@ use chrono_flow_model::schedule::ZoneDataVersion;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::some_names;
 pub use chrono_flow_model::trouble::trouble;
-use chrono_flow_model::{Trouble, UnixMs};
+use chrono_flow_model::{Trouble, TroubleCode, UnixMs};
 
 use super::time_zones::NewerZones;
 
@@ -37,7 +37,7 @@ pub const MAJORITY_LOST: &str =
 /// Lists the troubles, those that stop runs first. An empty list means that all is well.
 pub fn troubles(facts: &Facts) -> Vec<Trouble> {
     if let Some(why) = &facts.starting {
-        let starting = trouble("starting", &format!("this controller is starting: {why}"))
+        let starting = trouble(TroubleCode::Starting, &format!("this controller is starting: {why}"))
             .blocks("leader")
             .means("It can't show or change anything yet. Use another controller.")
             .advise("Wait. If it takes long, check that the controllers reach each other at the addresses in --cluster.");
@@ -89,7 +89,7 @@ fn leading(facts: &Facts) -> Vec<Trouble> {
             let advice = format!("Start the controllers that are down, and check the network between them. {MAJORITY_LOST}.");
             (format!("{there} of {all} controllers are reachable"), advice)
         };
-        trouble("no_leader", &format!("there is no leader ({cause})"))
+        trouble(TroubleCode::NoLeader, &format!("there is no leader ({cause})"))
             .blocks("leader")
             .means("Workers still start the runs that they already have. After that, nothing new starts, and nobody can change jobs.")
             .advise(&advice)
@@ -100,7 +100,7 @@ fn leading(facts: &Facts) -> Vec<Trouble> {
         _ => format!("Jobs run as usual, even if {spare} more controllers fail."),
     };
     let away = facts.voters.iter().filter(|(_, is_heard)| !is_heard).map(|(id, _)| {
-        let away = trouble("controller_away", &format!("controller {id} is unreachable")).about(id);
+        let away = trouble(TroubleCode::ControllerAway, &format!("controller {id} is unreachable")).about(id);
         if facts.leader.is_none() && there <= all / 2 {
             return away.means("The cluster needs more than half of its controllers.").advise(&format!("Start it again. {MAJORITY_LOST}."));
         }
@@ -116,13 +116,16 @@ fn too_few_voters(facts: &Facts) -> Vec<Trouble> {
         spare => format!("Jobs run as usual. The cluster survives the loss of only {spare} of its voters."),
     };
     let unfinished = facts.learners.iter().map(|(id, address)| {
-        trouble("too_few_voters", &format!("controller {id} does not vote, because `cluster add` or `cluster replace` has not finished"))
-            .about(id)
-            .means(&means)
-            .advise_command("Start it with an empty data directory, and run", &format!("cluster add {id} {}", operand(address)))
+        trouble(
+            TroubleCode::TooFewVoters,
+            &format!("controller {id} does not vote, because `cluster add` or `cluster replace` has not finished"),
+        )
+        .about(id)
+        .means(&means)
+        .advise_command("Start it with an empty data directory, and run", &format!("cluster add {id} {}", operand(address)))
     });
     let two = (voters == 2 && facts.learners.is_empty()).then(|| {
-        trouble("too_few_voters", "only two controllers vote")
+        trouble(TroubleCode::TooFewVoters, "only two controllers vote")
             .means(&means)
             .advise_command("Start a third controller, and add it", "cluster add ID HOST:PORT")
     });
@@ -133,14 +136,14 @@ fn deciding(facts: &Facts) -> Option<Trouble> {
     if let Some((own, newer)) = facts.shut_out {
         let text = format!("a newer cluster uses the database (ledger {newer}; this controller has ledger {own})");
         return Some(
-            trouble("founded_anew", &text)
+            trouble(TroubleCode::FoundedAnew, &text)
                 .blocks("deciding")
                 .means("This controller starts no more runs.")
                 .advise("Stop it. If it belongs to the new cluster, start it again with an empty data directory."),
         );
     }
     facts.is_importing.then(|| {
-        trouble("reading_jobs", "the leader is still reading the jobs from the database")
+        trouble(TroubleCode::ReadingJobs, "the leader is still reading the jobs from the database")
             .blocks("deciding")
             .means("No job runs until the leader has read all of them.")
             .advise("Wait. If the database or another controller is down, start it.")
@@ -149,14 +152,14 @@ fn deciding(facts: &Facts) -> Option<Trouble> {
 
 /// The controller stays ready, because people need its API to check the data and to resume.
 fn on_hold(backup_at: UnixMs) -> Trouble {
-    trouble("on_hold", &format!("the cluster is on hold, because it was restored from a backup of {backup_at}"))
+    trouble(TroubleCode::OnHold, &format!("the cluster is on hold, because it was restored from a backup of {backup_at}"))
         .means("It starts no runs, sends no notifications and admits no workers.")
         .advise_command("To use it in place of the original, stop the original, and then run", "cluster resume")
 }
 
 fn clock(facts: &Facts) -> Vec<Trouble> {
     let off = facts.clock.as_ref().map(|why| {
-        trouble("clock_off", why)
+        trouble(TroubleCode::ClockOff, why)
             .blocks("clock")
             .means(
                 "This controller starts no runs until its clock is correct. If another controller has a correct clock, it is the leader.",
@@ -165,7 +168,7 @@ fn clock(facts: &Facts) -> Vec<Trouble> {
     });
     let was_ahead = facts.waits_until.map(|until| {
         let text = format!("the clock was ahead and is now set back, so some jobs have already run for times up to {until}");
-        trouble("clock_was_ahead", &text)
+        trouble(TroubleCode::ClockWasAhead, &text)
             .means("These jobs run again after that time. New jobs run as usual.")
             .advise_command("Wait, or see which times may run twice, and lift the wait", "cluster forgive-clock")
     });
@@ -175,17 +178,20 @@ fn clock(facts: &Facts) -> Vec<Trouble> {
 fn time_zones(facts: &Facts) -> Vec<Trouble> {
     let differ = facts.zone_data.windows(2).any(|pair| pair[0].1 != pair[1].1).then(|| {
         let each: Vec<String> = facts.zone_data.iter().map(|(id, version)| format!("controller {id} has {version}")).collect();
-        trouble("time_zones_differ", &format!("the controllers have different time zone data: {}", each.join(", ")))
+        trouble(TroubleCode::TimeZonesDiffer, &format!("the controllers have different time zone data: {}", each.join(", ")))
             .means("The data of the leader counts. In a zone whose rules differ, a change of leader moves the times of jobs.")
             .advise("Install the same version of Chrono-Flow on all controllers.")
     });
     let outdated = facts.newer_zones.as_ref().map(|NewerZones { version, first, zones, jobs }| {
         let (zones, bundled) = (Vec::from_iter(zones.iter().cloned()).join(", "), ZoneDataVersion::BUNDLED);
-        trouble("time_zones_outdated", &format!("the rules for {zones} have changed: the system has {version}, Chrono-Flow has {bundled}"))
-            .means("They run at the wrong time of day.")
-            .concerns("the rules for the time zones of some jobs have changed", jobs.iter().cloned())
-            .means(&format!("These jobs run at the wrong time of day, next around {first}: {}.", some_names(jobs)))
-            .advise(&format!("Install a Chrono-Flow with time zone data {version} or later. Until then, schedule these jobs in UTC."))
+        trouble(
+            TroubleCode::TimeZonesOutdated,
+            &format!("the rules for {zones} have changed: the system has {version}, Chrono-Flow has {bundled}"),
+        )
+        .means("They run at the wrong time of day.")
+        .concerns("the rules for the time zones of some jobs have changed", jobs.iter().cloned())
+        .means(&format!("These jobs run at the wrong time of day, next around {first}: {}.", some_names(jobs)))
+        .advise(&format!("Install a Chrono-Flow with time zone data {version} or later. Until then, schedule these jobs in UTC."))
     });
     differ.into_iter().chain(outdated).collect()
 }
@@ -198,7 +204,7 @@ fn database(facts: &Facts) -> Vec<Trouble> {
     let mut found = Vec::new();
     if let Some(why) = &facts.store {
         found.push(
-            trouble("database_away", &format!("the database is unreachable: {why}"))
+            trouble(TroubleCode::DatabaseAway, &format!("the database is unreachable: {why}"))
                 .means(match facts.is_standalone {
                     true => "New history waits for the database. If its disk is full, jobs stop soon, and so does this server.",
                     false => "Jobs run as usual, and you can change them. Old runs are missing. New history waits for the database.",
@@ -210,41 +216,41 @@ fn database(facts: &Facts) -> Vec<Trouble> {
     }
     if facts.runs.is_full() {
         found.push(
-            trouble("history_full", &format!("too many ended runs wait for the database: {runs}"))
+            trouble(TroubleCode::HistoryFull, &format!("too many ended runs wait for the database: {runs}"))
                 .blocks("deciding")
                 .means("Nothing new starts until the database is back. Due runs then start late, and none is lost.")
                 .advise(bring_back),
         );
     } else if facts.runs.is_filling() {
         found.push(
-            trouble("history_filling", &format!("many ended runs wait for the database: {runs}"))
+            trouble(TroubleCode::HistoryFilling, &format!("many ended runs wait for the database: {runs}"))
                 .means(&format!("Jobs run as usual. At {runs_max} runs, nothing new starts."))
                 .advise(bring_back),
         );
     }
     if facts.changes.is_full() {
         found.push(
-            trouble("changes_full", &format!("too many changes of jobs wait for the database: {mib} MiB"))
+            trouble(TroubleCode::ChangesFull, &format!("too many changes of jobs wait for the database: {mib} MiB"))
                 .means("Jobs run as usual, but you can only pause or delete them.")
                 .advise(bring_back),
         );
     } else if facts.changes.is_filling() {
         found.push(
-            trouble("changes_filling", &format!("many changes of jobs wait for the database: {mib} MiB"))
+            trouble(TroubleCode::ChangesFilling, &format!("many changes of jobs wait for the database: {mib} MiB"))
                 .means(&format!("Jobs run as usual. At {mib_max} MiB, you can only pause or delete them."))
                 .advise(bring_back),
         );
     }
     if let Some(percent) = (facts.jobs.is * 100).checked_div(facts.jobs.max).filter(|percent| *percent >= JOBS_PERCENT) {
         found.push(
-            trouble("jobs_filling", &format!("the jobs take {percent}% of their size limit of {} MiB", facts.jobs.max >> 20))
+            trouble(TroubleCode::JobsFilling, &format!("the jobs take {percent}% of their size limit of {} MiB", facts.jobs.max >> 20))
                 .means("Jobs run as usual. At the limit, you can't add a job or make one larger.")
                 .advise("Delete jobs, or restart with a higher --max-jobs-mib."),
         );
     }
     if let Some(jobs) = &facts.left_out {
         found.push(
-            trouble("jobs_unreadable", &format!("can't read these jobs from the database: {jobs}"))
+            trouble(TroubleCode::JobsUnreadable, &format!("can't read these jobs from the database: {jobs}"))
                 .means("They do not run.")
                 .advise("Create them again. The log of the leader has the details. This warning ends after a week."),
         );
@@ -253,7 +259,7 @@ fn database(facts: &Facts) -> Vec<Trouble> {
         let (count, jobs) = (facts.unexplained, &facts.unexplained_jobs);
         let names = if jobs.is_empty() { String::new() } else { format!(", of {}", some_names(jobs)) };
         found.push(
-            trouble("runs_unexplained", &format!("the history has no result for {count} runs of the last 24 hours{names}"))
+            trouble(TroubleCode::RunsUnexplained, &format!("the history has no result for {count} runs of the last 24 hours{names}"))
                 .means("They may not have run. Either the database has lost history, or this is a bug.")
                 .concerns("the history has no result for runs of some jobs in the last 24 hours", jobs.iter().cloned())
                 .advise(
@@ -266,20 +272,23 @@ fn database(facts: &Facts) -> Vec<Trouble> {
 
 fn settings(facts: &Facts) -> Vec<Trouble> {
     let unsealed = facts.lacks_secret.then(|| {
-        trouble("no_secret", "this controller has no cluster secret, so it does not write settings to the database")
+        trouble(TroubleCode::NoSecret, "this controller has no cluster secret, so it does not write settings to the database")
             .means("A backup of the database has no tokens, access rules, targets or pauses of folders.")
             .advise("Give every controller the same secret with --cluster-secret-file.")
     });
     let left_out = facts.settings_left_out.as_ref().map(|names| {
-        trouble("settings_unreadable", &format!("these settings in the database were changed there, or need another secret: {names}"))
-            .means("These rows have no effect, and stay in the database.")
-            .advise(
-                "If the secret is wrong, restore again with the right one. Otherwise run `DELETE FROM settings` in the database: the leader \
+        trouble(
+            TroubleCode::SettingsUnreadable,
+            &format!("these settings in the database were changed there, or need another secret: {names}"),
+        )
+        .means("These rows have no effect, and stay in the database.")
+        .advise(
+            "If the secret is wrong, restore again with the right one. Otherwise run `DELETE FROM settings` in the database: the leader \
                  then writes its own settings again.",
-            )
+        )
     });
     let missing = facts.settings_missing.as_ref().map(|names| {
-        trouble("settings_missing", &format!("these settings were removed from the database, or damaged there: {names}"))
+        trouble(TroubleCode::SettingsMissing, &format!("these settings were removed from the database, or damaged there: {names}"))
             .means("The cluster has begun without them.")
             .advise("Set them again, and find out who has changed the database. This warning ends after a day.")
     });
@@ -288,7 +297,7 @@ fn settings(facts: &Facts) -> Vec<Trouble> {
 
 fn unreached(target: &str, why: &str, facts: &Facts) -> Trouble {
     let namers = facts.unreached_by.get(target).cloned().unwrap_or_default();
-    trouble("target_unreached", why)
+    trouble(TroubleCode::TargetUnreached, why)
         .about(target)
         .means("This target gets no messages from them. If a rule has no other target, the rule of the folder above it applies.")
         .concerns(&format!("the notification target `{target}` takes no messages of some jobs that name it"), namers)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::trouble::{some_names, trouble};
-use chrono_flow_model::{Job, JobId, Trouble, UnixMs};
+use chrono_flow_model::{Job, JobId, Trouble, TroubleCode, UnixMs};
 
 /// Long enough for a reboot, or for a machine that is started on demand.
 const WAIT_MS_MAX: i64 = 300_000;
@@ -27,7 +27,7 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
         return None;
     }
     let lead = "no connected worker matches some jobs that are due";
-    let found = trouble("no_matching_worker", &format!("{lead}: {}", some_names(&names)))
+    let found = trouble(TroubleCode::NoMatchingWorker, &format!("{lead}: {}", some_names(&names)))
         .means("Their runs wait, as long as `catch_up` allows. Then they are skipped. NextFires and deliveries wait without a limit.")
         .advise(
             "Start a worker with the labels of their `worker_selector` and policy, or change those. With `same_worker`, end the drain. \

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::trouble::{some_names, trouble};
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{RunId, Trouble, WorkerId, WorkerInfo, WorkerState};
+use chrono_flow_model::{RunId, Trouble, TroubleCode, WorkerId, WorkerInfo, WorkerState};
 
 use super::facts::Facts;
 
@@ -13,7 +13,7 @@ pub(super) fn workers(facts: &Facts) -> Vec<Trouble> {
     let is_ready = |worker: &WorkerInfo| worker.state == WorkerState::Ready;
     let nobody = (!facts.workers.iter().any(is_ready)).then(|| {
         let text = if facts.workers.is_empty() { "no worker has connected yet" } else { "no worker takes runs" };
-        let trouble = trouble("no_worker", text)
+        let trouble = trouble(TroubleCode::NoWorker, text)
             .means("Runs wait. If they wait for longer than `start_deadline_s`, they are skipped.")
             .advise("Start a worker, or solve the problems of the workers below.");
         // A controller stays ready, because people need its API to invite and repair workers.
@@ -25,7 +25,7 @@ pub(super) fn workers(facts: &Facts) -> Vec<Trouble> {
 }
 
 fn away(id: &WorkerId) -> Trouble {
-    trouble("worker_away", &format!("worker {id} does not respond"))
+    trouble(TroubleCode::WorkerAway, &format!("worker {id} does not respond"))
         .about(id)
         .means(
             "The state of its runs is unknown. Jobs without overlap wait for them, and they keep their locks and \
@@ -40,7 +40,7 @@ fn away(id: &WorkerId) -> Trouble {
 fn refused(worker: &WorkerInfo) -> Option<Trouble> {
     let (id, refusal) = (&worker.id, worker.refusal.as_ref()?);
     let who = if worker.state == WorkerState::Ready { "another worker named" } else { "worker" };
-    let trouble = trouble("worker_refused", &format!("{who} {id} is refused: {}", refusal.reason));
+    let trouble = trouble(TroubleCode::WorkerRefused, &format!("{who} {id} is refused: {}", refusal.reason));
     Some(trouble.about(id).means("It gets no runs.").advise(&refusal.advice))
 }
 
@@ -53,17 +53,17 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
             Trouble { since: facts.away_since.get(id).copied().unwrap_or(facts.now), ..away(id) }
         }
         WorkerState::Draining if facts.still_drained.contains(id) => {
-            trouble("worker_drained", &format!("worker {id} is back, but still drained"))
+            trouble(TroubleCode::WorkerDrained, &format!("worker {id} is back, but still drained"))
                 .means("It takes no runs.")
                 .advise_command("To keep it so, drain it again. To end the drain", &format!("worker drain --undo {}", operand(&id.0)))
         }
         WorkerState::Blocked if worker.refusal.is_none() => {
             let why = worker.trouble.as_deref().unwrap_or("unknown reason");
-            trouble("worker_blocked", &format!("worker {id} takes no runs: {why}"))
+            trouble(TroubleCode::WorkerBlocked, &format!("worker {id} takes no runs: {why}"))
                 .means("Other workers take its runs if they have the right labels.")
                 .advise("Solve this problem. The worker then takes runs again by itself.")
         }
-        WorkerState::BadClock => trouble("worker_clock_off", &format!("the clock of worker {id} is wrong"))
+        WorkerState::BadClock => trouble(TroubleCode::WorkerClockOff, &format!("the clock of worker {id} is wrong"))
             .means("It gets no runs. Other workers take them.")
             .advise("Check that its machine sets its clock by NTP: chronyc tracking, or timedatectl."),
         _ => return None,
@@ -72,12 +72,12 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
 }
 
 pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
-    let processes = by_worker("process_unkillable", &facts.stuck).into_iter().map(|trouble| {
+    let processes = by_worker(TroubleCode::ProcessUnkillable, &facts.stuck).into_iter().map(|trouble| {
         trouble
             .means("The run stays open until the process ends, or up to its `lost_after_s`. The worker takes other runs as usual.")
             .advise("Kill the process as root. If it hangs in the kernel (state D in ps), repair the disk or the mount that it waits for.")
     });
-    let containers = by_worker("container_unknown", &facts.unproven).into_iter().map(|trouble| {
+    let containers = by_worker(TroubleCode::ContainerUnknown, &facts.unproven).into_iter().map(|trouble| {
         const IMPACT: &str = "The container may still be running. So its run stays open and holds its locks, up to its `lost_after_s`.";
         let of_worker = facts.unproven_jobs.iter().filter(|(worker, _)| trouble.subject.as_deref() == Some(&worker.0));
         let jobs = Vec::from_iter(of_worker.map(|(_, job)| job.clone()));
@@ -95,7 +95,7 @@ pub(super) fn stuck(facts: &Facts) -> Vec<Trouble> {
 }
 
 /// One trouble for each worker, so that many such runs don't hide other troubles.
-fn by_worker(code: &'static str, runs: &BTreeSet<(WorkerId, RunId, String)>) -> Vec<Trouble> {
+fn by_worker(code: TroubleCode, runs: &BTreeSet<(WorkerId, RunId, String)>) -> Vec<Trouble> {
     let of_worker = |runs: &[&(WorkerId, RunId, String)]| {
         let (worker, run, why) = runs[0];
         let more = if runs.len() > 1 { format!(". It has {} such runs", runs.len()) } else { String::new() };

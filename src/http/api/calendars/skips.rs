@@ -12,6 +12,7 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::calendars::SkipRequest;
+use chrono_flow_model::ErrorCode;
 use chrono_flow_model::input::times::{self, Toward};
 
 /// `GET /jobs/{id}/skips`
@@ -40,7 +41,7 @@ pub async fn undo(context: Arc<Context>, mut request: Request) -> Answer {
         .map(|at| context.engine.skips(&job, at - 1).first().map(|skip| skip.at).filter(|due| due.0 - due.0 % 1000 == at.0).unwrap_or(at));
     let is_repeated = context.engine.is_repeated(&requester);
     match context.engine.skip(job.id, at, true, requester).await.map_err(Problem::from) {
-        Err(problem) if !(is_repeated && problem.code == "no_such_skip") => Err(problem),
+        Err(problem) if !(is_repeated && problem.is(ErrorCode::NoSuchSkip)) => Err(problem),
         _ => Ok(reply::empty(StatusCode::NO_CONTENT)),
     }
 }

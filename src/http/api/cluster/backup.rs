@@ -17,7 +17,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::backup::{Head, Unfinished, Writer};
 use chrono_flow_api::views::cluster::Resumed;
-use chrono_flow_model::{Backfill, BackfillState};
+use chrono_flow_model::{Backfill, BackfillState, ErrorCode};
 use chrono_flow_platform::commit;
 use chrono_flow_store::transfer::Dump;
 
@@ -30,7 +30,7 @@ const REASON_WAIT: Duration = Duration::from_secs(5);
 pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     let has_output = request.query.boolean("output")?.unwrap_or(true);
     let place = context.backups.clone().try_acquire_owned();
-    let place = place.map_err(|_| Problem::crowded("busy", "the server is already sending as many backups as it may"))?;
+    let place = place.map_err(|_| Problem::crowded(ErrorCode::Busy, "the server is already sending as many backups as it may"))?;
     let start = context.engine.begin_backup(context.caller.requester(None)).await?;
     let git_commit = commit::own().map(|commit| commit.to_string());
     let head = Head {

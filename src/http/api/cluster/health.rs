@@ -7,7 +7,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::json;
 
-use chrono_flow_model::Code;
+use chrono_flow_model::{Code, ErrorCode};
 use chrono_flow_platform::os::compat::Old;
 
 use crate::context::Context;
@@ -15,8 +15,6 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 
-/// The error code of a node that is not ready.
-pub const NOT_READY: &str = "not_ready";
 /// After how many seconds the client may retry.
 const RETRY_S: u32 = 1;
 
@@ -58,7 +56,7 @@ pub async fn ready(context: Arc<Context>, request: Request) -> Answer {
     }
     let reasons: BTreeMap<String, String> =
         readiness.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?.to_owned(), trouble.summary.clone()))).collect();
-    let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this controller is not ready");
+    let problem = Problem::new(ErrorCode::NotReady, "this controller is not ready");
     let problem = if reasons.is_empty() { problem } else { problem.with(|members| members.reasons = Some(reasons)) };
     Err(problem.retry_after(RETRY_S))
 }

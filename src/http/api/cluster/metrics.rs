@@ -13,7 +13,7 @@ use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_interface::{ClusterInfo, JobMeasures, Measures};
 use chrono_flow_model::containers::Backend;
-use chrono_flow_model::{BackfillState, LockInfo, Permit, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_model::{BackfillState, LockInfo, Permit, TroubleCode, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::telemetry::metrics;
 
@@ -87,7 +87,7 @@ impl Gauges {
         }
         self.one("chrono_flow_ready", "Whether this controller is ready.", f64::from(cluster.is_ready()))?;
         self.by("chrono_flow_troubles", "The problems that this controller sees, by their codes in GET /cluster.", "code", troubles)?;
-        let is_on_hold = cluster.troubles.iter().any(|trouble| trouble.code == "on_hold");
+        let is_on_hold = cluster.troubles.iter().any(|trouble| trouble.is(TroubleCode::OnHold));
         self.one("chrono_flow_on_hold", "Whether the cluster is on hold after a restore.", f64::from(is_on_hold))?;
         self.one("chrono_flow_raft_leader", "Whether this controller is the leader.", f64::from(measures.is_leader))?;
         self.one("chrono_flow_raft_leader_known", "Whether this controller knows a leader.", f64::from(cluster.leader.is_some()))?;

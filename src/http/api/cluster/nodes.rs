@@ -13,7 +13,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::cluster::{NewMember, Transfer};
 use chrono_flow_interface::EngineError;
 use chrono_flow_model::worker::LabelChange;
-use chrono_flow_model::{Misfit, WorkerId, WorkerInfo};
+use chrono_flow_model::{ErrorCode, Misfit, WorkerId, WorkerInfo};
 
 /// `GET /workers`
 pub async fn workers(context: Arc<Context>, _: Request) -> Answer {
@@ -78,8 +78,7 @@ pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
 /// `DELETE /cluster/members/{id}`
 pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.path_value().parse().ok().filter(|id| *id >= 1);
-    let id =
-        id.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_member", "the id of a controller must be a whole number from 1"))?;
+    let id = id.ok_or_else(|| Problem::new(ErrorCode::NoSuchMember, "the id of a controller must be a whole number from 1"))?;
     request.no_body().await?;
     context.engine.remove_member(id, context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))

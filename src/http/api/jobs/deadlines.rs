@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_model::ErrorCode;
 
 /// `GET /deadlines`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -25,7 +26,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
     let is_current = context.engine.catch_up().await;
     context.engine.job(id).ok_or_else(|| lookup::absent(is_current))?;
-    let absent = || Problem::new(StatusCode::NOT_FOUND, "no_deadline", "no rule sets `notify.finish_by` for this job");
+    let absent = || Problem::new(ErrorCode::NoDeadline, "no rule sets `notify.finish_by` for this job");
     let mut response = reply::json(StatusCode::OK, &context.engine.deadline(id).ok_or_else(absent)?)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)

@@ -21,7 +21,7 @@ use chrono_flow_api::views::jobs::timers::{KeyedTimer, SetTimer, TimerBatch, Tim
 use chrono_flow_api::views::open::Open;
 use chrono_flow_interface::{EngineError, JobChange, TimerEdited};
 use chrono_flow_model::limits::TIMER_EDITS_MAX;
-use chrono_flow_model::{JobId, Misfit, TimerEdit, Trigger, UnixMs, form};
+use chrono_flow_model::{ErrorCode, JobId, Misfit, TimerEdit, Trigger, UnixMs, form};
 
 use super::crud::TOTAL_COUNT;
 
@@ -116,7 +116,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         Some(timer) => timer,
         None if is_current => {
             let detail = "the job has no timer with this key. If it has ended, its run has the key";
-            return Err(Problem::new(StatusCode::NOT_FOUND, "no_such_timer", detail));
+            return Err(Problem::new(ErrorCode::NoSuchTimer, detail));
         }
         None => return Err(EngineError::NoLeader("this controller can't tell whether the timer exists".into()).into()),
     };

@@ -18,8 +18,8 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::{
-    AuditRecord, BackfillRequest, DeadlineState, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason,
-    RepairRequest, Run, RunId, RunState, UnixMs, WorkerId, WorkerState,
+    AuditRecord, BackfillRequest, DeadlineState, ErrorCode, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit,
+    Reason, RepairRequest, Run, RunId, RunState, UnixMs, WorkerId, WorkerState,
 };
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
@@ -125,15 +125,15 @@ async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
     let requester = context.caller.requester(None);
     // If the refusal names no step, a whole repeat lacks the values too.
     let refusal = async |asked| match context.engine.preview_repair(root.run_id, asked, &requester).await {
-        Err(EngineError::Flow(mut error)) => Some((error.code, error.jobs.pop()?)),
+        Err(EngineError::Flow(mut error)) => Some((error.known_code()?, error.jobs.pop()?)),
         _ => None,
     };
     let Some(step) = root.step.as_ref().and_then(|step| step.job_id) else { return LacksValues::default() };
     let (from, rest) = (refusal(RepairRequest::RepeatFrom(vec![step])).await, refusal(RepairRequest::RepeatRest).await);
     LacksValues {
-        from: matches!(from, Some(("values_gone", _))),
-        rest: matches!(rest, Some(("values_gone" | "values_changed", _))),
-        changed_for: rest.filter(|(code, _)| *code == "values_changed").map(|(_, step)| step),
+        from: matches!(from, Some((ErrorCode::ValuesGone, _))),
+        rest: matches!(rest, Some((ErrorCode::ValuesGone | ErrorCode::ValuesChanged, _))),
+        changed_for: rest.filter(|(code, _)| *code == ErrorCode::ValuesChanged).map(|(_, step)| step),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_documents::settings::RULES_MAX;
 use chrono_flow_model::text::alike::same;
-use chrono_flow_model::{AccessRule, Misfit};
+use chrono_flow_model::{AccessRule, ErrorCode, Misfit};
 
 use super::{grants, tokens};
 
@@ -55,7 +55,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
 
 async fn find(context: &Context, name: &str) -> Result<AccessRule, Problem> {
     let rule = context.engine.access_rules().await?.into_iter().find(|rule| *rule.name == *name);
-    rule.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_rule", "there is no such access rule"))
+    rule.ok_or_else(|| Problem::new(ErrorCode::NoSuchRule, "there is no such access rule"))
 }
 
 /// Validates and stores a rule. Returns the stored rule.
@@ -68,7 +68,7 @@ pub async fn keep(context: &Context, rule: AccessRule) -> Result<AccessRule, Pro
     let known = context.engine.access_rules().await?;
     if known.len() >= RULES_MAX && known.iter().all(|known| known.name != rule.name) {
         let why = format!("there are already {RULES_MAX} access rules, which is the limit. Use rules for groups instead");
-        return Err(Problem::new(StatusCode::CONFLICT, "conflict", why));
+        return Err(Problem::new(ErrorCode::Conflict, why));
     }
     context.engine.set_access_rule(&rule.name, Some(rule.clone()), context.caller.requester(None)).await?;
     Ok(rule)

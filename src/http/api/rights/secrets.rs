@@ -12,6 +12,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_api::warnings::secrets::{is_short, short_secret};
+use chrono_flow_model::ErrorCode;
 
 /// `GET /secrets`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
@@ -43,5 +44,5 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
 /// A secret that the caller may change.
 pub async fn find(context: &Context, typed: &str) -> Result<SecretInfo, Problem> {
     let (path, found) = context.engine.secret_to_change(typed).await?;
-    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_secret", format!("there is no stored secret `{path}`")))
+    found.ok_or_else(|| Problem::new(ErrorCode::NoSuchSecret, format!("there is no stored secret `{path}`")))
 }

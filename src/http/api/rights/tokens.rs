@@ -17,7 +17,7 @@ use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_model::rights::{actor, token};
-use chrono_flow_model::{Code, Grant, Misfit, Role, Sponsor, Token, UnixMs, Warning, limits};
+use chrono_flow_model::{Code, ErrorCode, Grant, Misfit, Role, Sponsor, Token, UnixMs, Warning, limits};
 
 use super::grants;
 
@@ -126,7 +126,7 @@ async fn makers(context: &Context) -> Result<(Vec<Box<str>>, UnixMs), Problem> {
     makers.push(id.clone());
     if makers.len() > MAKERS_MAX {
         let why = format!("your token is the last of {MAKERS_MAX} that have created each other, which is the limit. Use an earlier one");
-        return Err(Problem::new(StatusCode::CONFLICT, "conflict", why));
+        return Err(Problem::new(ErrorCode::Conflict, why));
     }
     Ok((makers, expires_at))
 }
@@ -171,19 +171,19 @@ pub fn random<const N: usize>() -> Result<[u8; N], Problem> {
 
 /// `DELETE /tokens/{token}`
 pub async fn revoke(context: Arc<Context>, request: Request) -> Answer {
-    answer_end(&context, request, Holder::Token, "no_such_token", "there is no such token").await
+    answer_end(&context, request, Holder::Token, ErrorCode::NoSuchToken, "there is no such token").await
 }
 
 /// `DELETE /sessions/{person}`
 pub async fn sign_out(context: Arc<Context>, request: Request) -> Answer {
-    answer_end(&context, request, Holder::Person, "no_such_session", "nobody with this name is signed in").await
+    answer_end(&context, request, Holder::Person, ErrorCode::NoSuchSession, "nobody with this name is signed in").await
 }
 
-async fn answer_end(context: &Context, mut request: Request, holder: Holder, code: &'static str, absent: &str) -> Answer {
+async fn answer_end(context: &Context, mut request: Request, holder: Holder, code: ErrorCode, absent: &str) -> Answer {
     request.no_body().await?;
     let cascades = request.query.boolean("cascade")?.unwrap_or(false);
     match end(context, holder, request.path_value(), cascades).await? {
-        0 => Err(Problem::new(StatusCode::NOT_FOUND, code, absent)),
+        0 => Err(Problem::new(code, absent)),
         _ => Ok(reply::empty(StatusCode::NO_CONTENT)),
     }
 }

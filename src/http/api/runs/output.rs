@@ -24,7 +24,7 @@ use chrono_flow_api::views::events;
 use chrono_flow_api::views::events::BYTES_HEADER;
 use chrono_flow_model::input::words;
 use chrono_flow_model::runs::output;
-use chrono_flow_model::{OutputPart, Run, RunId, RunState, Stream};
+use chrono_flow_model::{ErrorCode, OutputPart, Run, RunId, RunState, Stream};
 
 /// The approximate size of a page.
 const PAGE_BYTES: u32 = 256 * 1024;
@@ -66,7 +66,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         let from = last_event_id(&request)?.unwrap_or(from);
         let Ok(place) = context.followers.clone().try_acquire_owned() else {
             let detail = format!("{} clients already follow output, which is the limit", context.settings.followers_max);
-            return Err(Problem::crowded("too_many_followers", detail));
+            return Err(Problem::crowded(ErrorCode::TooManyFollowers, detail));
         };
         let mut events = PartEvents::new(from, stream);
         events.has_bytes = request.headers.get(BYTES_HEADER).is_some_and(|value| value == "base64");

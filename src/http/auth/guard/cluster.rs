@@ -1,16 +1,13 @@
 //! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
 use chrono_flow_interface::{BackupStart, ClusterInfo, Measures, Requester};
+use chrono_flow_model::codes::troubles::Audience;
 use chrono_flow_model::trouble::{LISTED_MAX, grouped};
-use chrono_flow_model::{NodeId, Permit, Trouble, UnixMs};
+use chrono_flow_model::{NodeId, Permit, Trouble, TroubleCode, UnixMs};
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{JobFilter, StoreError};
 
 use super::checks::{EngineGuard, Outcome};
-
-/// The troubles that name or count the jobs or settings of any folder, or that help an attacker.
-const HIDDEN_FROM_TEAMS: [&str; 6] =
-    ["database_not_encrypted", "settings_unreadable", "settings_missing", "jobs_unreadable", "secret_readable", "invitation_ends"];
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {
@@ -38,17 +35,21 @@ impl EngineGuard {
 
     /// The part of a trouble that a caller with roles on some folders may see.
     fn own_part(&self, trouble: Trouble) -> Option<Trouble> {
-        match trouble.code {
-            _ if trouble.of_jobs.is_some() => trouble.for_team(|job| self.sees_name(job)),
-            "token_ends" => (trouble.subject.as_deref() == self.caller.token.as_deref()).then_some(trouble),
-            "calendar_ends" | "calendar_ended" => self.sees_calendar(trouble.subject.as_ref()?).then_some(trouble),
-            code => (!HIDDEN_FROM_TEAMS.contains(&code)).then_some(trouble),
-        }
+        let is_shown = match trouble.audience() {
+            Audience::AllTeams => true,
+            Audience::InspectorsOfAll => false,
+            Audience::TeamsOfJobs => return trouble.for_team(|job| self.sees_name(job)),
+            Audience::HolderOfToken => trouble.subject.as_deref() == self.caller.token.as_deref(),
+            Audience::ViewersOfCalendar => self.sees_calendar(trouble.subject.as_ref()?),
+            // `show_target_troubles` decides.
+            Audience::UsersOfTarget | Audience::ManagersOfTarget { .. } => true,
+        };
+        is_shown.then_some(trouble)
     }
 
     pub fn readiness(&self, needs_worker: bool) -> Readiness {
         let mut cluster = self.cluster();
-        let no_worker = cluster.troubles.iter_mut().find(|trouble| trouble.code == "no_worker");
+        let no_worker = cluster.troubles.iter_mut().find(|trouble| trouble.is(TroubleCode::NoWorker));
         let lacks_worker = no_worker.is_some();
         if let Some(trouble) = no_worker.filter(|_| needs_worker) {
             trouble.blocks = Some("worker");

@@ -16,7 +16,7 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_interface::JobChange;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{BackfillAction, Folder, JobId, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
+use chrono_flow_model::{BackfillAction, ErrorCode, Folder, JobId, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
 use chrono_flow_ui::pages::repair::cells::Action;
 
 use super::{backfill, confirm, repair, start, timers};
@@ -113,7 +113,7 @@ async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
         let why = format!(
             "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now…” on the page of the job"
         );
-        return Err(Problem::unprocessable("unknown_field", why));
+        return Err(Problem::new(ErrorCode::UnknownField, why));
     }
     let started = match is_flow {
         true => context.engine.trigger_flow(job.id, run.parameters, context.caller.requester(None)).await?,
@@ -144,7 +144,7 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: 
     for id in jobs {
         let result = match failed.last() {
             // Without a leader, each further job would wait for seconds and then fail, too.
-            Some((_, problem)) if problem.code == "no_leader" => Err(problem.clone()),
+            Some((_, problem)) if problem.is(ErrorCode::NoLeader) => Err(problem.clone()),
             _ => act_on(context, *id, form).await,
         };
         match result {
@@ -153,8 +153,9 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: 
         }
     }
     // The question did not know of these children or timers: they are new, or in another folder.
-    if !failed.is_empty() && failed.iter().all(|(_, problem)| matches!(problem.code, "has_children" | "has_timers")) && action == "delete" {
-        let are_parents = failed.iter().any(|(_, problem)| problem.code == "has_children");
+    let can_be_forced = |problem: &Problem| problem.is(ErrorCode::HasChildren) || problem.is(ErrorCode::HasTimers);
+    if !failed.is_empty() && failed.iter().all(|(_, problem)| can_be_forced(problem)) && action == "delete" {
+        let are_parents = failed.iter().any(|(_, problem)| problem.is(ErrorCode::HasChildren));
         return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, are_parents, &[]);
     }
     // The page of a single run says if it is skipped or waits.

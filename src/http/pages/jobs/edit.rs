@@ -21,7 +21,7 @@ use chrono_flow_interface::JobChange;
 use chrono_flow_model::input::fields::in_zone_of;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::jobs::namer::Namer;
-use chrono_flow_model::{Code, Job, JobId, JobSpec, Permit, Warning};
+use chrono_flow_model::{Code, ErrorCode, Job, JobId, JobSpec, Permit, Warning};
 use chrono_flow_ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use chrono_flow_ui::{self as ui, Ahead, Clock, Draft, Wrong};
 
@@ -194,7 +194,7 @@ impl<'a> Editing<'a> {
             parsed => {
                 // The form knows which action is chosen, so it has the better error for a missing one.
                 let is_told = |problem: &&Problem| {
-                    problem.code == "missing_field"
+                    problem.is(ErrorCode::MissingField)
                         && matches!(problem.field_named(), Some("command" | "http.url"))
                         && self.typed.get("what").is_some()
                 };
@@ -213,7 +213,7 @@ impl<'a> Editing<'a> {
             Ok(job) => return Ok(job.id),
             Err(problem) => problem,
         };
-        self.can_force = problem.code == "has_timers";
+        self.can_force = problem.is(ErrorCode::HasTimers);
         let mut mistakes = self.conflicts(&fields);
         if problem.status == StatusCode::PRECONDITION_FAILED {
             let theirs = self.changes_of_others().await;

@@ -17,7 +17,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_api::views::runs::RunNow;
 use chrono_flow_interface::EngineError;
 use chrono_flow_model::jobs::parameters::{Parameter, Refusal};
-use chrono_flow_model::{Job, JobId, Permit, Run, RunId, Values};
+use chrono_flow_model::{ErrorCode, Job, JobId, Permit, Run, RunId, Values};
 use chrono_flow_ui::pages::job::{LaterSteps, StartPage, UNSET, VALUE, has_later_steps, start};
 
 /// `GET /ui/jobs/{id}/run`
@@ -76,7 +76,7 @@ pub async fn submit(visit: Visit<'_>, job: JobId, form: &Form) -> Answer {
 pub(super) fn values(context: &Context, job: &Job, form: &Form, from: Option<&Run>) -> Result<(Values, BTreeMap<String, String>), Problem> {
     let mut names = form.fields.iter().filter_map(|(field, _)| field.strip_prefix(VALUE));
     if let Some(name) = names.find(|name| !job.spec.parameters.contains_key(*name)) {
-        return Err(Problem::unprocessable("invalid_value", format!("The job no longer declares `{name}`. Open the form again.")));
+        return Err(Problem::new(ErrorCode::InvalidValue, format!("The job no longer declares `{name}`. Open the form again.")));
     }
     let mut given = Map::new();
     let mut mistakes = BTreeMap::new();
@@ -119,7 +119,7 @@ pub fn check_defaults(job: &Job) -> Result<(), Problem> {
     match job.spec.declared().iter().find(|parameter| parameter.default.is_none() && !parameter.is_optional()) {
         Some(Parameter { name, .. }) => {
             let why = format!("the parameter `{name}` has no default. Use “Run now…” on the page of the job");
-            Err(Problem::unprocessable("invalid_value", why))
+            Err(Problem::new(ErrorCode::InvalidValue, why))
         }
         None => Ok(()),
     }

@@ -16,7 +16,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::pairs::named_values;
 use crate::pages::visit::Visit;
-use chrono_flow_model::{AccessRule, Grant, Misfit, limits};
+use chrono_flow_model::{AccessRule, ErrorCode, Grant, Misfit, limits};
 use chrono_flow_ui::{self as ui, AccessPage};
 
 /// `GET /ui/access`
@@ -77,7 +77,7 @@ async fn grant(context: &Context, form: &Form) -> Result<(), Problem> {
     let mut rule = match known.iter().find(is_same) {
         Some(rule) => rule.clone(),
         None if known.iter().any(|rule| *rule.name == *name) => {
-            return Err(Problem::new(StatusCode::CONFLICT, "conflict", format!("another access rule is named `{name}`")));
+            return Err(Problem::new(ErrorCode::Conflict, format!("another access rule is named `{name}`")));
         }
         None => AccessRule { name: name.into(), ..fresh },
     };

@@ -12,8 +12,8 @@ use maud::{Markup, html};
 use crate::time::Clock;
 use crate::widgets::{mark, number, plural, trouble};
 use chrono_flow_api::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
-use chrono_flow_model::WorkerInfo;
 use chrono_flow_model::trouble::{SINGLES_MAX, grouped};
+use chrono_flow_model::{TroubleCode, WorkerInfo};
 
 use cells::{button, version};
 
@@ -24,7 +24,7 @@ pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> 
             div data-live="cluster" {
                 p.lead { @if cluster.troubles.is_empty() { b { "All is well. " } } (standing(cluster)) }
                 @for wrong in &grouped(cluster.troubles.clone(), SINGLES_MAX) { (trouble(wrong, clock)) }
-                @if cluster.troubles.iter().any(|wrong| wrong.code == "clock_was_ahead") {
+                @if cluster.troubles.iter().any(|wrong| wrong.is(TroubleCode::ClockWasAhead)) {
                     p.actions data-needs="admin" { a.button href="/ui/cluster/forgive-clock" { "Lift the wait…" } }
                 }
                 (controllers(cluster))

@@ -6,7 +6,7 @@ use crate::time::Clock;
 use crate::widgets::{mark, plural, query_value};
 use chrono_flow_api::views::status::ClusterInfo;
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{WorkerInfo, WorkerState};
+use chrono_flow_model::{TroubleCode, WorkerInfo, WorkerState};
 
 use super::cells::{button, version};
 use super::invite::why_not;
@@ -25,7 +25,7 @@ pub fn list(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Mar
         }
         @if workers.is_empty() {
             div.empty { h2 { "There are no workers" } p {
-                @if cluster.troubles.iter().any(|trouble| trouble.code == "on_hold") { "They are admitted when the hold ends." }
+                @if cluster.troubles.iter().any(|trouble| trouble.is(TroubleCode::OnHold)) { "They are admitted when the hold ends." }
                 @else { "Start a worker. It then runs the commands that wait." }
             } }
         } @else {

@@ -18,7 +18,7 @@ use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_api::views::status::ClusterInfo;
 use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::trouble::{SINGLES_MAX, grouped};
-use chrono_flow_model::{Backfill, Deadline, DeadlineState, JobId, Occurrence, Run, WorkerInfo, WorkerState};
+use chrono_flow_model::{Backfill, Deadline, DeadlineState, JobId, Occurrence, Run, TroubleCode, WorkerInfo, WorkerState};
 
 use attention::Concern;
 
@@ -83,7 +83,7 @@ pub fn render(page: &Overview, has_counts: bool, clock: &Clock) -> Markup {
             div data-live="troubles" {
                 // The hold has a banner on every page.
                 @let troubles = grouped(page.cluster.troubles.clone(), SINGLES_MAX);
-                @for trouble in troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
+                @for trouble in troubles.iter().filter(|trouble| !trouble.is(TroubleCode::OnHold)) { (widgets::trouble(trouble, clock)) }
             }
             @if page.has_jobs {
                 div.columns {

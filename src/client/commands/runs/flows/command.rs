@@ -18,7 +18,7 @@ use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{Cause, JobId, On, RunId, RunState};
+use chrono_flow_model::{Cause, ErrorCode, JobId, On, RunId, RunState};
 
 use super::{advice, output, tree};
 
@@ -61,10 +61,10 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable());
-    if answer.as_ref().is_err_and(|failure| failure.is("final_step_ran")) {
+    if answer.as_ref().is_err_and(|failure| failure.is(ErrorCode::FinalStepRan)) {
         advice::note_done_parts(api, &id);
     }
-    if answer.as_ref().is_err_and(|failure| failure.is("not_resumable")) {
+    if answer.as_ref().is_err_and(|failure| failure.is(ErrorCode::NotResumable)) {
         advice::note_repair(api, &before);
     }
     let answer = answer?;
@@ -169,7 +169,7 @@ pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let (path, has_ended) = (format!("/runs/{id}/flow"), |flow: &Flow| flow.state != RunState::Running);
     let answer = match api.get(path.clone()) {
         // A run that waits for an earlier one has no flow yet. The server has cancelled it by itself.
-        Err(failure) if failure.is("no_flow") => {
+        Err(failure) if failure.is(ErrorCode::NoFlow) => {
             return cancelled.show(screen, |run| screen.line(format_args!("run {id}: {}{}", ending(&run), pending(&run))));
         }
         answer => waiting::briefly(api, &path, answer?, has_ended)?,

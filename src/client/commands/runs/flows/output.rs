@@ -16,7 +16,7 @@ use crate::screen::{Screen, note, or_empty};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
-use chrono_flow_model::{JobId, JobSpec, OccurrenceResult, RunId, RunState};
+use chrono_flow_model::{ErrorCode, JobId, JobSpec, OccurrenceResult, RunId, RunState};
 
 use super::{advice, tree};
 
@@ -142,7 +142,7 @@ pub fn wait_for_flow(api: &Api, screen: &Screen, id: &str, before: Option<&Flow>
 
 fn read(api: &Api, id: &str) -> Result<Option<ApiResponse>, Failure> {
     match api.get(format!("/runs/{id}/flow")) {
-        Err(failure) if failure.is("no_flow") => Ok(None),
+        Err(failure) if failure.is(ErrorCode::NoFlow) => Ok(None),
         answer => answer.map(Some),
     }
 }

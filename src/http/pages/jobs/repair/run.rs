@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use maud::Markup;
 
 use crate::api::lookup::{self, history};
@@ -13,7 +12,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::flows::values;
-use chrono_flow_model::{JobFlow, Permit, RepairRequest, RunId, Values};
+use chrono_flow_model::{ErrorCode, JobFlow, Permit, RepairRequest, RunId, Values};
 use chrono_flow_ui::Clock;
 use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat, version};
 
@@ -67,7 +66,7 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
         && context.engine.occurrences_with(id).await?.first().is_some_and(|now| version(now) != seen)
     {
         let cause = "the result has changed since you opened the page, perhaps by a repair. Nothing was started. Reload the page";
-        return Err(Problem::new(StatusCode::CONFLICT, "repaired_meanwhile", cause));
+        return Err(Problem::new(ErrorCode::RepairedMeanwhile, cause));
     }
     let is_whole = request == RepairRequest::Repeat;
     let root = context.engine.repair(id, request, context.caller.requester(None)).await?.occurrence;
@@ -77,5 +76,5 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
 }
 
 pub fn values(typed: &str) -> Result<Values, Problem> {
-    values::parse(typed.as_bytes(), &[]).map_err(|why| Problem::unprocessable("invalid_value", format!("the values are not valid: {why}")))
+    values::parse(typed.as_bytes(), &[]).map_err(|why| Problem::new(ErrorCode::InvalidValue, format!("the values are not valid: {why}")))
 }

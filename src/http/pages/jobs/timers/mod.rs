@@ -13,7 +13,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_api::views::escape::encode;
-use chrono_flow_model::{JobId, TimerEdit};
+use chrono_flow_model::{ErrorCode, JobId, TimerEdit};
 use chrono_flow_ui::pages::job::TimerList;
 use chrono_flow_ui::{self as ui, Question};
 
@@ -43,10 +43,10 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         edit_one(&context, job.id, TimerEdit::Delete { key: key.to_owned() }).await?;
         return Ok(reply::redirect(&address));
     }
-    let at = context.clock(form.get("zone")).read_typed(form.text("at")).map_err(|why| Problem::unprocessable("invalid_value", why))?;
+    let at = context.clock(form.get("zone")).read_typed(form.text("at")).map_err(|why| Problem::new(ErrorCode::InvalidValue, why))?;
     let (parameters, mistakes) = start::values(&context, &job, form, None)?;
     if !mistakes.is_empty() {
-        return Err(Problem::unprocessable("invalid_value", Vec::from_iter(mistakes.into_values()).join(" ")));
+        return Err(Problem::new(ErrorCode::InvalidValue, Vec::from_iter(mistakes.into_values()).join(" ")));
     }
     let key = form.text("key");
     edit_one(&context, job.id, TimerEdit::Set { key: key.to_owned(), at, parameters }).await?;

@@ -8,8 +8,8 @@ use crate::message::form::Form;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::pages::visit::Visit;
-use chrono_flow_model::JobId;
 use chrono_flow_model::occurrences::repair::RepeatTimers;
+use chrono_flow_model::{ErrorCode, JobId};
 use chrono_flow_ui::{self as ui, Question};
 
 /// After this time, no further repeat begins. Proxies often give up after a minute.
@@ -42,7 +42,7 @@ pub async fn repeat(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
         None if total.repeated == 0 => "They are being repeated already, or the history no longer has them.".to_owned(),
         None => return Ok(reply::redirect(&format!("/ui/jobs/{job}"))),
     };
-    Err(Problem::unprocessable("invalid_value", format!("Repeated: {}. {left}", total.repeated)))
+    Err(Problem::new(ErrorCode::InvalidValue, format!("Repeated: {}. {left}", total.repeated)))
 }
 
 pub async fn dismiss(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
