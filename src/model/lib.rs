@@ -91,6 +91,7 @@ pub use rights::role::{Permit, Permits};
 pub use rights::sponsor::Sponsor;
 pub use rights::token::Token;
 pub use runs::cause::Cause;
+pub use runs::error_detail::ErrorDetail;
 pub use runs::flow::{Flow, JobFlow, JobStep, Part, Step};
 pub use runs::output::{OutputPart, Stream};
 pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};

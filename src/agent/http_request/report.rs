@@ -1,7 +1,8 @@
 //! The reason why a request has failed. It is the last line that the process writes to standard error, and becomes the error of the run.
 //! Pure.
 
-use chrono_flow_model::runs::ending::{is_of_request, of_request};
+use chrono_flow_model::ErrorDetail;
+use chrono_flow_model::runs::error_detail::of_request;
 
 /// A longer line is cut.
 const LINE_BYTES_MAX: usize = 500;
@@ -31,6 +32,6 @@ impl Report {
     }
 
     pub fn error(self) -> Option<String> {
-        Some(String::from_utf8_lossy(&self.line).into_owned()).filter(|line| is_of_request(Some(line)))
+        Some(String::from_utf8_lossy(&self.line).into_owned()).filter(|line| ErrorDetail::parse(Some(line)).is_of_request)
     }
 }

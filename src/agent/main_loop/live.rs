@@ -10,8 +10,7 @@ use crate::output::joblog::{JobLog, Lines};
 use crate::output::mask::Mask;
 use crate::output::spool::Spool;
 use crate::runs::{Captured, Ended, Launch};
-use chrono_flow_model::runs::ending::is_of_request;
-use chrono_flow_model::{RunState, Stream};
+use chrono_flow_model::{ErrorDetail, RunState, Stream};
 
 /// The main loop's data about a run that is starting or running.
 pub struct LiveRun {
@@ -117,7 +116,9 @@ pub fn end_line(ended: &Ended) -> String {
         text.push_str(", ");
         text.push_str(&more);
     };
-    if let Some(code) = outcome.exit_code.filter(|_| outcome.state != RunState::Succeeded && !is_of_request(outcome.error.as_deref())) {
+    if let Some(code) =
+        outcome.exit_code.filter(|_| outcome.state != RunState::Succeeded && !ErrorDetail::parse(outcome.error.as_deref()).is_of_request)
+    {
         add(format!("exit code {code}"));
     }
     if let Some(signal) = outcome.signal {

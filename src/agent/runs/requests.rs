@@ -1,7 +1,7 @@
 //! The rules for HTTP requests that share a process (PROTOCOL E7).
 
 use chrono_flow_model::JobSpec;
-use chrono_flow_model::runs::ending::of_request;
+use chrono_flow_model::runs::error_detail::of_request;
 
 /// The requests of a process that was killed for its silence end with SIGSTOP, of which no process dies. The frozen messages about
 /// kept runs have no other place for the cause.

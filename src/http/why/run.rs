@@ -4,9 +4,8 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::runs::ending;
-use chrono_flow_model::runs::ending::is_of_request;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState, Trigger, WaitKind};
+use chrono_flow_model::{CatchUp, ErrorDetail, JobRecord, JobSpec, Reason, Run, RunState, Trigger, WaitKind};
 
 use super::days::show_calendar;
 use super::facts::Facts;
@@ -45,7 +44,10 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     for run in earlier {
         let reason = run.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
         // It has the status and the `Retry-After` that explain the pause.
-        let response = run.error.as_deref().filter(|error| is_of_request(Some(error))).map_or(String::new(), |error| format!(" {error}."));
+        let response = match &run.error {
+            Some(error) if ErrorDetail::parse(Some(error)).is_of_request => format!(" {error}."),
+            _ => String::new(),
+        };
         explanation.evidence.push(format!("Attempt {} {}{reason}: {}.{response}", run.attempt, run.state.name(), run.id));
     }
     if let Some(count) = run.skipped_count.filter(|count| *count > 1) {
@@ -56,7 +58,7 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
 
 /// A resume would bring the same value again.
 fn advise_on_value(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
-    if let Some(Refusal { name, .. }) = run.error.as_ref().and_then(|error| spec.declared().refusal_in(error, &run.parameters)) {
+    if let Some(Refusal { name, .. }) = ErrorDetail::parse(run.error.as_deref()).refusal(spec.declared(), &run.parameters) {
         explanation.advice.push(if run.flow.as_ref().is_some_and(|place| place.step > 0) {
             format!("Let an earlier step write a valid `{name}`, and repeat it: `chrono-flow run repeat {} --from JOB`.", run.id)
         } else {

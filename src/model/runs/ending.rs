@@ -1,9 +1,6 @@
 //! The one wording of how a run ended: as a sentence, or as a note beside its state. Pure.
 
-use crate::{Cause, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
-
-/// A format: stored runs and the reports of workers have no other sign that a run was a request.
-pub(super) const REQUEST_MARK: &str = "HTTP ";
+use crate::{Cause, ErrorDetail, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
 
 pub fn sentence(run: &Run) -> String {
     let took = match (run.started_at, run.finished_at) {
@@ -35,7 +32,7 @@ pub fn sentence(run: &Run) -> String {
         RunState::Failed if is_group && run.error.is_none() => verdict.sentence(None),
         RunState::Failed if is_group && has_begun => format!("It failed{took}{cause}."),
         RunState::Failed => match (run.exit_code, run.signal) {
-            (Some(code), _) if !is_of_request(run.error.as_deref()) => {
+            (Some(code), _) if !ErrorDetail::parse(run.error.as_deref()).is_of_request => {
                 format!("It ran on {worker}, and failed{took} with exit code {code}{cause}.")
             }
             (Some(_), _) => format!("It ran on {worker}, and failed{took}{cause}."),
@@ -100,7 +97,7 @@ pub fn note(run: &Run) -> String {
 pub fn exit(state: RunState, exit_code: Option<i32>, signal: Option<i32>, error: Option<&str>) -> Option<String> {
     match (state, exit_code, signal) {
         (RunState::TimedOut, ..) => Some(format!("it {}", Cause::TimedOut.words())),
-        (RunState::Failed, Some(code), _) => (!is_of_request(error)).then(|| format!("exit code {code}")),
+        (RunState::Failed, Some(code), _) => (!ErrorDetail::parse(error).is_of_request).then(|| format!("exit code {code}")),
         // In the other states, the signal is the one that the worker has sent.
         (RunState::Failed, None, Some(signal)) => Some(format!("signal {signal}{}", signal_meaning(signal))),
         _ => None,
@@ -159,16 +156,6 @@ pub fn released_at(run: &Run) -> Option<UnixMs> {
 /// Whether a run was skipped although nobody wanted that.
 pub fn is_missed(run: &Run) -> bool {
     run.state == RunState::Skipped && matches!(run.reason, Some(Reason::Missed | Reason::NoWorker | Reason::Lock | Reason::Needs))
-}
-
-/// The error for the run of an HTTP request.
-pub fn of_request(what: std::fmt::Arguments) -> String {
-    format!("{REQUEST_MARK}{what}")
-}
-
-/// Whether an error is from [`of_request`]. Then the exit code is only for programs, and people see the error instead.
-pub fn is_of_request(error: Option<&str>) -> bool {
-    error.is_some_and(|error| error.starts_with(REQUEST_MARK))
 }
 
 /// Whether a run was missed because it was decided too late. If no worker was free in time, the reason of the run says so.

@@ -4,10 +4,12 @@
 //! - `flow`: a whole flow, and its result. `wait`: what a queued run waits for.
 //! - `verdict` is the only judge of work. `cause` has its reasons, and their words.
 //! - `secret_sources`, `image_digest`: the secrets and the image that a run has used. `response`: the status that has failed a request.
+//! - `error_detail` writes and reads the facts in the error of a run.
 //! - `timer`: a later run, or the delivery of a hook. `size`: how much of a page a row takes.
 
 pub mod cause;
 pub mod ending;
+pub mod error_detail;
 pub mod flow;
 pub mod image_digest;
 pub mod output;

@@ -38,7 +38,7 @@ pub struct Parameter<'a> {
     pub rule: Option<&'a ParameterRule>,
 }
 
-/// A missing or wrong value.
+/// A missing or wrong value. `ErrorDetail` finds the start of its text in the errors of stored runs.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the parameter `{name}` {}; allowed: {allowed}", found.as_ref().map_or("needs a value".to_owned(), |found| format!("got {found}")))]
 pub struct Refusal {
@@ -89,11 +89,6 @@ impl<'a> Parameters<'a> {
             }
             Ok(())
         }
-    }
-
-    /// The refusal that has kept a run with these values from starting, if its error is about one.
-    pub fn refusal_in(self, error: &str, used: &Values) -> Option<Refusal> {
-        self.check(used).err().filter(|refusal| error.contains(&format!("the parameter `{}`", refusal.name)))
     }
 
     /// Checks the rules themselves, and the defaults.
