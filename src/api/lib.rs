@@ -1,6 +1,6 @@
 //! The formats that the server and its clients share.
 //!
-//! - `views`: the JSON bodies of the API. `backup`: the file of a backup.
+//! - `views`: the JSON bodies of the API. `parameters`: those of its queries. `backup`: the file of a backup.
 //! - `warnings`: finds likely mistakes in jobs and settings. `grid`: arranges the occurrences of a root.
 //! - `policy_warnings`: the likely mistakes that only the use of a policy shows. `resume`: the obstacles to a plain resume.
 //! - `cautions`: the surprises of a repair that keeps work.
@@ -10,6 +10,7 @@
 pub mod backup;
 pub mod cautions;
 pub mod grid;
+pub mod parameters;
 pub mod policy_warnings;
 pub mod resume;
 pub mod views;

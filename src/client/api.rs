@@ -11,6 +11,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::cli::SERVER_DEFAULT;
+use chrono_flow_api::parameters::{CURSOR, LIMIT};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_model::ErrorCode;
@@ -314,8 +315,8 @@ impl Api {
         loop {
             let limit = left.min(PAGE_ROWS);
             let mut pairs: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", encode(value))).collect();
-            pairs.push(format!("limit={limit}"));
-            pairs.extend(cursor.map(|cursor| format!("cursor={cursor}")));
+            pairs.push(format!("{LIMIT}={limit}"));
+            pairs.extend(cursor.map(|cursor| format!("{CURSOR}={cursor}")));
             let answer = self.get(format!("{path}?{}", pairs.join("&")))?;
             let wants_more = take(&answer)?;
             is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger") && answer.header(SEARCHED_TO_HEADER).is_none();
@@ -405,7 +406,7 @@ fn refusal(mut response: Response, ask: &Ask) -> Failure {
 fn next_cursor(link: &str) -> Option<String> {
     let target = link.split(',').find(|link| link.contains("rel=\"next\""))?.trim().strip_prefix('<')?.split_once('>')?.0;
     let pairs = target.split_once('?')?.1.split('&');
-    pairs.filter_map(|pair| pair.strip_prefix("cursor=")).next().map(str::to_owned)
+    pairs.filter_map(|pair| pair.strip_prefix(CURSOR.name)?.strip_prefix('=')).next().map(str::to_owned)
 }
 
 #[cfg(test)]

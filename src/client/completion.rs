@@ -9,6 +9,7 @@ use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 
 use crate::cli::{SERVER_DEFAULT, Shell};
+use chrono_flow_api::parameters::{LIMIT, NAME};
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::secrets::SecretInfo;
@@ -54,6 +55,9 @@ const BASH_WORDS: &str = r#"_chrono_flow() {
 }
 "#;
 
+/// A completion offers at most this many jobs.
+const JOBS_MAX: u32 = 200;
+
 /// Reads the names in a list.
 type Names = fn(&ApiResponse) -> Result<Vec<String>, Failure>;
 
@@ -61,8 +65,8 @@ const JOB_NAMES: Names = |list| Ok(list.read::<Vec<JobSummary>>()?.into_iter().m
 
 /// Values that the server can complete, by their name in the help, with the list in the API.
 const LISTS: &[(&str, &str, Names)] = &[
-    ("JOB", "/jobs?limit=200", JOB_NAMES),
-    ("RUN", "/jobs?limit=200", JOB_NAMES),
+    ("JOB", "/jobs", JOB_NAMES),
+    ("RUN", "/jobs", JOB_NAMES),
     ("FOLDER", "/folders", |list| Ok(list.read::<Vec<FolderSummary>>()?.into_iter().map(|folder| folder.path).collect())),
     ("HOOK", "/hooks", |list| Ok(list.read::<Vec<HookInfo>>()?.into_iter().map(|hook| hook.name).collect())),
     ("SECRET", "/secrets", |list| Ok(list.read::<Vec<SecretInfo>>()?.into_iter().map(|secret| secret.path).collect())),
@@ -100,7 +104,11 @@ fn names(list: &str, read: Names, typed: &OsStr) -> Vec<CompletionCandidate> {
     let servers = flag.or_else(|| std::env::var("CHRONO_FLOW_SERVER").ok()).unwrap_or_else(|| SERVER_DEFAULT.to_owned());
     let servers: Vec<String> = servers.split(',').map(str::to_owned).collect();
     let file = |variable: &str| std::env::var_os(variable).filter(|path| !path.is_empty());
-    let query = if list.starts_with("/jobs") && !typed.is_empty() { format!("&name={}", encode(&typed)) } else { String::new() };
+    let query = match list {
+        "/jobs" if typed.is_empty() => format!("?{LIMIT}={JOBS_MAX}"),
+        "/jobs" => format!("?{LIMIT}={JOBS_MAX}&{NAME}={}", encode(&typed)),
+        _ => String::new(),
+    };
     let ask = || {
         let token = credentials::read(file("CHRONO_FLOW_TOKEN_FILE").as_deref().map(Path::new))?;
         let api = Api::new(&servers, file("CHRONO_FLOW_CA_FILE").as_deref().map(Path::new), token)?;

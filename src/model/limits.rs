@@ -161,6 +161,8 @@ pub const DELIVERY_KEPT_MS: i64 = 24 * 3_600_000;
 /// The default and the maximum number of rows on a page.
 pub const PAGE_ROWS_DEFAULT: u32 = 1_000;
 pub const PAGE_ROWS_MAX: u32 = 10_000;
+/// The text that a search looks for in output. It is also found where a long line is split.
+pub const SEARCHED_CHARS_MAX: usize = 256;
 /// The approximate maximum size of the jobs on one page.
 pub const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The default and the maximum number of fires in a preview.

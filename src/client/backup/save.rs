@@ -14,6 +14,7 @@ use crate::progress::Progress;
 use crate::screen::Screen;
 use chrono_flow_api::backup::{BackupError, Contents, Head, MAGIC, Reader};
 use chrono_flow_platform::os::new_file::NewFile;
+use chrono_flow_api::parameters::WITH_OUTPUT;
 use chrono_flow_platform::os::privacy;
 
 use super::summary;
@@ -57,7 +58,7 @@ fn require_replaceable(path: &Path) -> io::Result<()> {
 
 /// Also returns the size.
 fn fetch(api: &Api, has_output: bool, to: &File) -> Result<(Head, Contents, u64), Failure> {
-    let from = api.open(&Ask::send("POST", format!("/backup?output={has_output}"), None).repeatable())?;
+    let from = api.open(&Ask::send("POST", format!("/backup?{WITH_OUTPUT}={has_output}"), None).repeatable())?;
     let progress = Progress::waiting("saving");
     let read = || {
         let (mut reader, mut contents) = (Reader::open(Tee { from, to, unsynced: 0 })?, Contents::default());

@@ -4,6 +4,7 @@ use crate::api::Api;
 use crate::cli::AuditCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::Screen;
+use chrono_flow_api::parameters::LIMIT;
 use chrono_flow_model::AuditRecord;
 use chrono_flow_model::rights::folder_change::FolderState;
 
@@ -116,7 +117,7 @@ fn missing(ledger: u64, from: u64, to: u64) -> String {
 }
 
 fn verify(api: &Api, screen: &Screen) -> Outcome {
-    let newest = api.get("/audit?limit=1")?;
+    let newest = api.get(format!("/audit?{LIMIT}=1"))?;
     let unknown = || Failure::Failed("the server's response does not name the newest record. Only an admin can verify the audit".into());
     let mut chain = newest.header(NEWEST).and_then(Chain::begin).ok_or_else(unknown)?;
     let is_from_ledger = api.pages("/audit", &[], 0, |page| {

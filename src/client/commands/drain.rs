@@ -7,6 +7,7 @@ use crate::api::{Api, Ask};
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, Waiting, listed};
 use crate::{progress, times};
+use chrono_flow_api::parameters::{LIMIT, STATE};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
 use chrono_flow_model::text::alike::meant;
@@ -77,7 +78,7 @@ fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
 
 /// The jobs that run on a worker, the oldest first, as the end of a sentence.
 fn jobs_on(api: &Api, worker: &str) -> Option<String> {
-    let ask = Ask::get(format!("/runs?state=running,unreachable&limit={SEARCHED_RUNS_MAX}")).impatient();
+    let ask = Ask::get(format!("/runs?{STATE}=running,unreachable&{LIMIT}={SEARCHED_RUNS_MAX}")).impatient();
     let mut runs: Vec<RunSummary> = api.call(&ask).ok()?.read().ok()?;
     runs.retain(|run| run.worker_id.as_ref().is_some_and(|id| id.0 == worker));
     runs.sort_by_key(|run| run.started_at);

@@ -2,6 +2,7 @@
 
 use crate::api::{Api, ApiResponse, Ask};
 use crate::failure::Failure;
+use chrono_flow_api::parameters::{LAST_OCCURRENCE, LIMIT};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, OccurrenceSummary};
 use chrono_flow_model::text::shell::operand;
@@ -64,13 +65,13 @@ impl Found {
 
     /// An older server refuses this.
     pub fn last_occurrence(&self, api: &Api) -> Result<Option<OccurrenceSummary>, Failure> {
-        Ok(api.get(format!("{}?last_occurrence=true", self.path()))?.read::<JobSummary>()?.last_occurrence)
+        Ok(api.get(format!("{}?{LAST_OCCURRENCE}=true", self.path()))?.read::<JobSummary>()?.last_occurrence)
     }
 }
 
 /// The job that the user may have meant: one with this name in a folder, or one with a similar name.
 fn nearest_name(api: &Api, typed: &str) -> Option<String> {
-    let jobs: Vec<JobSummary> = api.get(format!("/jobs?limit={COMPARED_JOBS_MAX}")).ok()?.read().ok()?;
+    let jobs: Vec<JobSummary> = api.get(format!("/jobs?{LIMIT}={COMPARED_JOBS_MAX}")).ok()?.read().ok()?;
     let names: Vec<&str> = jobs.iter().map(|job| job.spec.name.as_str()).collect();
     let in_folder = names.iter().copied().find(|name| name.strip_suffix(typed).is_some_and(|folder| folder.ends_with('/')));
     in_folder.or_else(|| form::nearest(typed, &names)).map(str::to_owned)

@@ -7,6 +7,7 @@ use crate::cli::FolderCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, or_empty, warn};
 use crate::times;
+use chrono_flow_api::parameters::{FOLDER, WITH_POLICY};
 use chrono_flow_api::policy_warnings::of_policy;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
@@ -61,8 +62,8 @@ fn dropped_from_rule(api: &Api, folder: &str, rule: &Map<String, Value>) -> Vec<
 }
 
 fn list(api: &Api, screen: &Screen, within: Option<&str>) -> Outcome {
-    let within = within.map(|folder| format!("folder={}", encode(folder)));
-    let answer = match api.get(format!("/folders?policy=true{}", or_empty(within.as_ref().map(|it| format!("&{it}"))))) {
+    let within = within.map(|folder| format!("{FOLDER}={}", encode(folder)));
+    let answer = match api.get(format!("/folders?{WITH_POLICY}=true{}", or_empty(within.as_ref().map(|it| format!("&{it}"))))) {
         Err(older) if older.is(ErrorCode::UnknownParameter) => api.get(format!("/folders?{}", or_empty(within))),
         answer => answer,
     }?;
@@ -77,7 +78,7 @@ fn list(api: &Api, screen: &Screen, within: Option<&str>) -> Outcome {
 
 fn show(api: &Api, screen: &Screen, folder: &str) -> Outcome {
     let answer = api.get(format!("/folders/{}", encode(folder)))?;
-    let policies: Vec<PolicyInfo> = match api.get(format!("/policies?folder={}", encode(folder))) {
+    let policies: Vec<PolicyInfo> = match api.get(format!("/policies?{FOLDER}={}", encode(folder))) {
         Err(Failure::Refused(older)) if older.status == 404 => Vec::new(),
         answer => answer?.read()?,
     };

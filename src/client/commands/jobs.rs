@@ -14,6 +14,7 @@ use crate::failure::{Failure, Outcome};
 use crate::hints;
 use crate::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::{job_fields, times};
+use chrono_flow_api::parameters::{COUNT, ENABLED, EXPLAIN_AT, FOLDER, FORCE_JOB, LABEL, LAST_OCCURRENCE, LIMIT, NAME, UNTIL};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::jobs::{Deleted, LastRun, Next};
@@ -80,7 +81,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             unset.iter().try_for_each(|path| job_fields::unset(&mut patch, path))?;
             let found = Found::look_up(api, &job)?;
             check_unset(&unset, found.answer.read()?)?;
-            let path = found.path() + if force { "?force=true" } else { "" };
+            let path = if force { format!("{}?{FORCE_JOB}=true", found.path()) } else { found.path() };
             if file.is_none() && patch.is_empty() {
                 edit(api, screen, &found, &path)
             } else {
@@ -100,7 +101,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Backfill(command) => backfills::start(api, screen, &command),
         JobCommand::Next { job, count } => {
             let found = Found::look_up(api, &job)?;
-            let answer = api.get(format!("{}/next?count={count}", found.path()))?;
+            let answer = api.get(format!("{}/next?{COUNT}={count}", found.path()))?;
             warn(&answer.read::<Next>()?.warnings.texts);
             let Listed { after, .. } = found.answer.read()?;
             if !after.is_empty() && screen.format != Format::Name {
@@ -136,10 +137,10 @@ fn check_unset(paths: &[String], job: Map<String, Value>) -> Result<(), Failure>
 }
 
 fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
-    let mut query: Vec<(&str, String)> = filter.labels.iter().map(|label| ("label", label.clone())).collect();
-    query.extend(filter.enabled.map(|enabled| ("enabled", enabled.to_string())));
-    query.extend(filter.name.clone().map(|name| ("name", name)));
-    query.extend(filter.folder.clone().map(|folder| ("folder", folder)));
+    let mut query: Vec<(&str, String)> = filter.labels.iter().map(|label| (LABEL.name, label.clone())).collect();
+    query.extend(filter.enabled.map(|enabled| (ENABLED.name, enabled.to_string())));
+    query.extend(filter.name.clone().map(|name| (NAME.name, name)));
+    query.extend(filter.folder.clone().map(|folder| (FOLDER.name, folder)));
     hints::unknown_folder(api, screen, filter.folder.as_deref());
     // Programs rely on the order of the ids.
     let is_for_people = !screen.is_json() && screen.format != Format::Name;
@@ -163,7 +164,7 @@ fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOr
     let overdue = LazyCell::new(|| overdue(api).unwrap_or_default());
     let rows_of =
         |page: &ApiResponse| Ok(page.read::<Vec<_>>()?.into_iter().map(|job| row(screen, job, |id| overdue.get(&id).cloned())).collect());
-    let with_occurrences = [query, &[("last_occurrence", (screen.format != Format::Name).to_string())]].concat();
+    let with_occurrences = [query, &[(LAST_OCCURRENCE.name, (screen.format != Format::Name).to_string())]].concat();
     let (rows, is_from_ledger) = match sorted(api, &with_occurrences, order, rows_of) {
         Err(older) if older.is(ErrorCode::UnknownParameter) => sorted(api, query, order, rows_of),
         listed => listed,
@@ -174,7 +175,7 @@ fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOr
 
 /// The words for each job that has missed its deadline.
 fn overdue(api: &Api) -> Option<HashMap<JobId, String>> {
-    let deadlines: Vec<Deadline> = api.get("/deadlines?limit=1000").ok()?.read().ok()?;
+    let deadlines: Vec<Deadline> = api.get(format!("/deadlines?{LIMIT}=1000")).ok()?.read().ok()?;
     let missed = deadlines.into_iter().filter(|it| it.state == DeadlineState::Overdue);
     Some(missed.map(|it| (it.job_id, format!("Overdue. {}", it.text))).collect())
 }
@@ -251,7 +252,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         () => text(value),
     };
     found.answer.show(screen, |job: Map<String, Value>| {
-        let next: Next = api.get(format!("{}/next?count=1", found.path()))?.read()?;
+        let next: Next = api.get(format!("{}/next?{COUNT}=1", found.path()))?.read()?;
         warn(&next.warnings.texts);
         let changes: Vec<String> = next.clock_changes.into_iter().map(|change| change.in_words).collect();
         let exceptions = schedules::exception_lines(screen, &next.exceptions, &found.job.spec.time_zone);
@@ -309,14 +310,14 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
         Some(time) => times::instant(time, screen.now)?,
         None => {
             // This list also has skipped runs.
-            let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit=1&until={}", found.path(), screen.now))?.read()?;
+            let runs: Vec<RunSummary> = api.get(format!("{}/runs?{LIMIT}=1&{UNTIL}={}", found.path(), screen.now))?.read()?;
             // A step has no run if its root was skipped.
-            let of_step = found.job.spec.schedule.is_none().then(|| api.get(format!("{}/occurrences?limit=1", found.path())));
+            let of_step = found.job.spec.schedule.is_none().then(|| api.get(format!("{}/occurrences?{LIMIT}=1", found.path())));
             let newest: Vec<OccurrenceSummary> = of_step.and_then(|answer| answer.ok()?.read().ok()).unwrap_or_default();
             runs.iter().map(|run| run.scheduled_at).chain(newest.iter().map(|it| it.due_at)).max().unwrap_or(screen.now)
         }
     };
-    let answer = api.get(format!("{}/explain?at={}", found.path(), encode(&at.to_string())))?;
+    let answer = api.get(format!("{}/explain?{EXPLAIN_AT}={}", found.path(), encode(&at.to_string())))?;
     answer.show(screen, |told: Explanation<IgnoredAny>| {
         screen.line(format_args!("{}: {}", times::local(told.at, &screen.zone), told.answer))?;
         for lines in [told.evidence, told.advice].iter().filter(|lines| !lines.is_empty()) {
@@ -423,7 +424,7 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool)
     let answer = match api.delete(found.path(), ErrorCode::NoSuchJob) {
         Err(Failure::Refused(problem)) if is_forced && (problem.is(ErrorCode::HasChildren) || problem.is(ErrorCode::HasTimers)) => {
             let queue = timers::queue(api, &found);
-            let answer = api.delete(found.path() + "?force=true", ErrorCode::NoSuchJob)?;
+            let answer = api.delete(format!("{}?{FORCE_JOB}=true", found.path()), ErrorCode::NoSuchJob)?;
             warn(queue.map(|queue| format!("this has dropped {}", queue.size_in_words())).as_slice());
             if problem.is(ErrorCode::HasChildren) {
                 warn_of_orphans(problem.named_by, &found.answer.read()?);

@@ -10,6 +10,7 @@ use crate::cli::TargetCommand;
 use crate::failure::{Failure, Outcome};
 use crate::job_fields;
 use crate::screen::{Screen, note, warn};
+use chrono_flow_api::parameters::FORCE_TARGET;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::summaries::TargetSummary;
@@ -52,7 +53,8 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
         }
         TargetCommand::Delete { targets, force } => {
             for name in targets {
-                api.delete(format!("/targets/{}{}", encode(&name), if force { "?force=true" } else { "" }), ErrorCode::NoSuchTarget)?;
+                let query = if force { format!("?{FORCE_TARGET}=true") } else { String::new() };
+                api.delete(format!("/targets/{}{query}", encode(&name)), ErrorCode::NoSuchTarget)?;
                 if !screen.is_json() {
                     screen.line(format_args!("target {name} is deleted"))?;
                 }

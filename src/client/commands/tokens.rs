@@ -7,6 +7,7 @@ use crate::cli::TokenCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note, or_empty};
 use crate::times;
+use chrono_flow_api::parameters::{CASCADE, MADE_BY};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::summaries::GrantSummary;
@@ -73,7 +74,7 @@ fn revoke(
     cascade: bool,
     done: &str,
 ) -> Result<Vec<String>, Failure> {
-    let made: Vec<Token> = match api.get(format!("/tokens?made_by={}", encode(key))) {
+    let made: Vec<Token> = match api.get(format!("/tokens?{MADE_BY}={}", encode(key))) {
         // Release 2 does not know the parameter.
         Err(failure) if failure.is(ErrorCode::UnknownParameter) && !cascade => Vec::new(),
         answer => answer?.read()?,
@@ -88,7 +89,8 @@ fn revoke(
         }
     }
     let cascade = cascade || is_offered && screen.asks_terminal() && screen.ask_terminal("Revoke them too?");
-    api.delete(format!("{list}/{}{}", encode(key), if cascade { "?cascade=true" } else { "" }), gone)?;
+    let query = if cascade { format!("?{CASCADE}=true") } else { String::new() };
+    api.delete(format!("{list}/{}{query}", encode(key)), gone)?;
     if is_offered && !cascade {
         note(format_args!("They still work. To revoke them: chrono-flow token revoke --cascade {}", ids.join(" ")));
     }

@@ -9,6 +9,7 @@ use crate::cli::WorkerCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note, or_empty, pairs, warn};
 use crate::times;
+use chrono_flow_api::parameters::KEEP_INVITATION;
 use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::WorkerSummary;
@@ -70,7 +71,7 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
 /// Says what else the revocation ends.
 fn revoke(api: &Api, worker: &str, keep_invitation: bool) -> Result<(), Failure> {
     let invitations: Vec<ListedInvitation> = api.get("/invitations").and_then(|answer| answer.read()).unwrap_or_default();
-    let query = if keep_invitation { "?keep_invitation=true" } else { "" };
+    let query = if keep_invitation { format!("?{KEEP_INVITATION}=true") } else { String::new() };
     api.delete(format!("/workers/{}/invitation{query}", encode(worker)), ErrorCode::NoSuchWorker)?;
     let Some(ListedInvitation { worker: names, .. }) = invitations.iter().find(|it| it.is_shared_by(worker)) else { return Ok(()) };
     if keep_invitation {

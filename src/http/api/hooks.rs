@@ -12,6 +12,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::HOOK_KEY;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_documents::settings::check_hook_name;
 use chrono_flow_model::ErrorCode;
@@ -73,7 +74,7 @@ pub async fn call(context: Arc<Context>, mut request: Request) -> Answer {
         context.engine.count_unread_call(request.path_value(), result.because(&problem.detail));
     })?;
     let headers = request.headers.iter().map(|(name, value)| (name.to_string(), text_of(value))).collect();
-    let call = Call { headers, key: request.query.one("key")?.map(str::to_owned), body };
+    let call = Call { headers, key: request.query.one(HOOK_KEY)?.map(str::to_owned), body };
     let answer = context.engine.call_hook(request.path_value(), &call).await.map_err(problem)?;
     reply::json(if answer.result == CallResult::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK }, &answer)
 }

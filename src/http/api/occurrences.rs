@@ -12,6 +12,7 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::grid::WithSteps;
+use chrono_flow_api::parameters::{CURSOR, REDONE, RESULT, SINCE, STEPS, UNTIL};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_interface::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
 use chrono_flow_model::{ErrorCode, JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest};
@@ -37,7 +38,7 @@ pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
     let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
     let own = context.engine.occurrences_with(run.id).await?.into_iter().find(|occurrence| occurrence.job_id == run.job_id);
     let absent = || Problem::new(ErrorCode::NoOccurrence, "the flow that counts for this time has no run of this job");
-    let (own, is_asked) = (own.ok_or_else(absent)?, request.query.boolean("redone")? == Some(true));
+    let (own, is_asked) = (own.ok_or_else(absent)?, request.query.boolean(REDONE)? == Some(true));
     reply::json(StatusCode::OK, &Occurrence { redone_by: own.redone_by.filter(|_| is_asked), ..own })
 }
 
@@ -86,10 +87,10 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
         folder: lookup::folder(context, query).await?,
         within: None,
         key: key(query)?.map_or(KeyFilter::All, KeyFilter::Only),
-        results: choices(query, "result", &OccurrenceResult::ALL, OccurrenceResult::name)?,
-        since: query.instant("since", &now)?,
-        until: query.instant("until", &now)?,
-        after: query.one("cursor")?.map(read_cursor).transpose()?,
+        results: choices(query, RESULT, &OccurrenceResult::ALL, OccurrenceResult::name)?,
+        since: query.instant(SINCE, &now)?,
+        until: query.instant(UNTIL, &now)?,
+        after: query.one(CURSOR)?.map(read_cursor).transpose()?,
         limit: query.limit()? as usize,
     };
     let is_current = context.engine.catch_up().await;
@@ -97,7 +98,7 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     if job.is_some_and(|job| page.occurrences.is_empty() && !context.engine.job_existed(job)) {
         return Err(lookup::absent(is_current));
     }
-    let mut response = match query.boolean("steps")? {
+    let mut response = match query.boolean(STEPS)? {
         Some(true) => reply::json(StatusCode::OK, &Vec::from_iter(page.occurrences.into_iter().map(WithSteps::from)))?,
         _ => reply::json(StatusCode::OK, &page.occurrences)?,
     };
@@ -115,5 +116,5 @@ fn read_cursor(text: &str) -> Result<OccurrenceCursor, Problem> {
         let Cursor::After(run) = history::read_cursor(run).ok()? else { return None };
         Some(OccurrenceCursor { run, shown: shown.parse().ok()? })
     };
-    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+    read().ok_or_else(|| not_allowed(CURSOR, text, "a cursor from the `Link` header of this list"))
 }

@@ -11,6 +11,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::{FORCE_TARGET, OWNER_OF_TARGET};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_api::warnings::settings::of_target;
@@ -44,7 +45,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let is_current = context.engine.catch_up().await;
     let mut views = views(&context);
     // Older clients would export the field, and then refuse their own file.
-    if request.query.boolean("owner")? != Some(true) {
+    if request.query.boolean(OWNER_OF_TARGET)? != Some(true) {
         views.iter_mut().for_each(|view| view.target.owner = None);
     }
     let mut response = reply::json(StatusCode::OK, &views)?;
@@ -105,7 +106,7 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
 /// `DELETE /targets/{target}`
 pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    let is_forced = request.query.boolean("force")?.unwrap_or(false);
+    let is_forced = request.query.boolean(FORCE_TARGET)?.unwrap_or(false);
     context.engine.catch_up().await;
     remove(&context, find(&context, request.path_value())?.name, is_forced).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))

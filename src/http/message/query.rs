@@ -5,6 +5,7 @@ use std::str::FromStr;
 use jiff::Zoned;
 use percent_encoding::percent_decode_str;
 
+use chrono_flow_api::parameters::{CURSOR, LIMIT};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::input::times::{self, Toward};
@@ -20,7 +21,7 @@ const PARAMETERS_MAX: usize = 64;
 /// The parameters of a route that other programs call. They may add any parameter.
 pub const ANY: &[&str] = &["*"];
 
-/// The decoded parameters of a request. The route knows all of them.
+/// The decoded parameters of a request. The route knows all of them. The API asks for one by its `Parameter`, and a page by its name.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Query {
     pairs: Vec<(String, String)>,
@@ -28,15 +29,16 @@ pub struct Query {
 
 impl Query {
     /// Parses the text after `?`.
-    pub fn parse(text: &str, allowed: &[&str]) -> Result<Query, Problem> {
+    pub fn parse(text: &str, allowed: &[impl AsRef<str>]) -> Result<Query, Problem> {
+        let is_allowed = |name: &str| allowed.iter().any(|own| own.as_ref() == name || own.as_ref() == ANY[0]);
         let mut pairs = Vec::new();
         for pair in decode_pairs(text) {
             let (name, value) = pair.ok_or_else(|| Problem::malformed("the query is not percent-encoded UTF-8"))?;
-            if allowed != ANY && !allowed.contains(&name.as_str()) {
+            if !is_allowed(&name) {
                 return Err(unknown(&name, allowed));
             }
             // The link to the next page has all parameters and an additional cursor.
-            if pairs.len() > PARAMETERS_MAX || pairs.len() == PARAMETERS_MAX && name != "cursor" {
+            if pairs.len() > PARAMETERS_MAX || pairs.len() == PARAMETERS_MAX && name != CURSOR.name {
                 return Err(Problem::malformed(format!("the request has more than {PARAMETERS_MAX} parameters")));
             }
             pairs.push((name, value));
@@ -45,12 +47,13 @@ impl Query {
     }
 
     /// All values of a parameter that can be repeated.
-    pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
-        self.pairs.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
+    pub fn all(&self, name: impl AsRef<str>) -> impl Iterator<Item = &str> {
+        self.pairs.iter().filter(move |(known, _)| known == name.as_ref()).map(|(_, value)| value.as_str())
     }
 
     /// The value of a parameter that can occur once.
-    pub fn one(&self, name: &str) -> Result<Option<&str>, Problem> {
+    pub fn one(&self, name: impl AsRef<str>) -> Result<Option<&str>, Problem> {
+        let name = name.as_ref();
         let mut values = self.all(name);
         let first = values.next();
         if values.next().is_some() {
@@ -60,12 +63,14 @@ impl Query {
     }
 
     /// The value of a parameter, parsed as `T`. `allowed` describes the valid values.
-    pub fn value<T: FromStr>(&self, name: &str, allowed: &str) -> Result<Option<T>, Problem> {
+    pub fn value<T: FromStr>(&self, name: impl AsRef<str>, allowed: &str) -> Result<Option<T>, Problem> {
+        let name = name.as_ref();
         self.one(name)?.map(|text| text.parse().map_err(|_| not_allowed(name, text, allowed))).transpose()
     }
 
     /// A number from 1 to `max`.
-    pub fn count(&self, name: &str, default: u32, max: u32) -> Result<u32, Problem> {
+    pub fn count(&self, name: impl AsRef<str>, default: u32, max: u32) -> Result<u32, Problem> {
+        let name = name.as_ref();
         let unit = Unit::of_field(name);
         let allowed = format!("a whole number from 1 to {max}{}", unit.alternative());
         let Some(text) = self.one(name)? else { return Ok(default) };
@@ -73,26 +78,28 @@ impl Query {
         count.filter(|count| (1..=max).contains(count)).ok_or_else(|| not_allowed(name, text, &allowed))
     }
 
-    pub fn instant(&self, name: &str, now: &Zoned) -> Result<Option<UnixMs>, Problem> {
+    pub fn instant(&self, name: impl AsRef<str>, now: &Zoned) -> Result<Option<UnixMs>, Problem> {
+        let name = name.as_ref();
         self.one(name)?
             .map(|text| instant(text, now).map_err(|why| Problem::invalid_parameter(name, format!("`{name}`: {why}"))))
             .transpose()
     }
 
-    pub fn boolean(&self, name: &str) -> Result<Option<bool>, Problem> {
+    pub fn boolean(&self, name: impl AsRef<str>) -> Result<Option<bool>, Problem> {
+        let name = name.as_ref();
         self.one(name)?.map(|text| words::boolean(text).ok_or_else(|| not_allowed(name, text, "true or false"))).transpose()
     }
 
     /// The number of rows on a page.
     pub fn limit(&self) -> Result<u32, Problem> {
-        self.count("limit", limits::PAGE_ROWS_DEFAULT, limits::PAGE_ROWS_MAX)
+        self.count(LIMIT, limits::PAGE_ROWS_DEFAULT, limits::PAGE_ROWS_MAX)
     }
 
     /// This query with another cursor, for the link to the next page.
     pub fn with_cursor(&self, cursor: &str) -> String {
-        let kept = self.pairs.iter().filter(|(name, _)| name != "cursor").map(|(name, value)| (name.as_str(), value.as_str()));
+        let kept = self.pairs.iter().filter(|(name, _)| name != CURSOR.name).map(|(name, value)| (name.as_str(), value.as_str()));
         let pairs: Vec<String> =
-            kept.chain([("cursor", cursor)]).map(|(name, value)| format!("{}={}", encode(name), encode(value))).collect();
+            kept.chain([(CURSOR.name, cursor)]).map(|(name, value)| format!("{}={}", encode(name), encode(value))).collect();
         pairs.join("&")
     }
 }
@@ -102,12 +109,14 @@ pub fn instant(text: &str, now: &Zoned) -> Result<UnixMs, String> {
     times::instant(text, now, Toward::Past).or_else(|why| text.replace(' ', "+").parse().map_err(|_| why))
 }
 
-pub fn not_allowed(name: &str, found: &str, allowed: &str) -> Problem {
+pub fn not_allowed(name: impl AsRef<str>, found: &str, allowed: &str) -> Problem {
+    let name = name.as_ref();
     let shown: String = found.chars().take(64).collect();
     Problem::invalid_parameter(name, format!("`{name}`: found `{shown}`; allowed: {allowed}"))
 }
 
-fn unknown(name: &str, allowed: &[&str]) -> Problem {
+fn unknown(name: &str, allowed: &[impl AsRef<str>]) -> Problem {
+    let allowed: Vec<&str> = allowed.iter().map(AsRef::as_ref).collect();
     let shown: String = name.chars().take(64).collect();
     let known = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
     Problem::new(ErrorCode::UnknownParameter, format!("the parameter `{shown}` is unknown; allowed: {known}"))
@@ -163,8 +172,8 @@ mod tests {
         let problem = Query::parse("limit=1&limt=2", &["limit"]).unwrap_err();
         assert_eq!((problem.status.as_u16(), problem.code), (400, "unknown_parameter"));
         assert_eq!(problem.members.parameter.as_deref(), Some("limt"));
-        assert!(Query::parse("", &[]).is_ok());
-        assert!(Query::parse("&&", &[]).is_ok());
+        assert!(Query::parse("", &[""; 0]).is_ok());
+        assert!(Query::parse("&&", &[""; 0]).is_ok());
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub async fn admit(
         *value = lookup::path_value(&context, route.pattern, value).await?;
     }
     check_path(&context, route, path_values)?;
-    Ok((context, Query::parse(query, route.parameters)?))
+    Ok((context, route.read_query(query)?))
 }
 
 /// Refuses the request if the caller lacks the permit of the route on the job or folder in its path. If the caller may not see the job, the

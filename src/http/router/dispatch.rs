@@ -108,7 +108,7 @@ async fn only_hooks(context: Arc<Context>, incoming: Incoming, found: &OnceLock<
 }
 
 async fn call_as_nobody(context: Arc<Context>, route: &'static Route, path_values: Vec<String>, incoming: Incoming) -> Answer {
-    let query = Query::parse(&incoming.query, route.parameters)?;
+    let query = route.read_query(&incoming.query)?;
     let team = match path_values.first() {
         Some(hook) => TeamName::of_hook(hook),
         None => TeamName::Anyone,

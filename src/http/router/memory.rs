@@ -15,6 +15,7 @@ use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::reply::Answer;
 use crate::routes::route::Route;
+use chrono_flow_api::parameters::{FOLLOW, LIMIT};
 use chrono_flow_model::{ErrorCode, limits};
 
 use super::revocation::until_revoked;
@@ -58,11 +59,10 @@ async fn grow(context: &Context, team: &Team, share: &mut Share, bytes: u32) -> 
 
 /// The memory that a response needs until it is sent, if it is large. Streams of output don't count here, because their number is limited.
 pub fn bytes_held(route: &Route, query: &Query) -> u32 {
-    let takes = |parameter| route.parameters.contains(&parameter);
-    match query.boolean("follow") {
-        _ if takes("limit") || route.pattern.starts_with("/ui/") => LIST_BYTES,
+    match query.boolean(FOLLOW) {
+        _ if route.has_parameter(LIMIT) || route.pattern.starts_with("/ui/") => LIST_BYTES,
         Ok(Some(true)) => 0,
-        _ if takes("follow") => output::TEXT_BYTES,
+        _ if route.has_parameter(FOLLOW) => output::TEXT_BYTES,
         _ => 0,
     }
 }

@@ -16,6 +16,12 @@ use crate::api::{flows, hooks, occurrences, targets};
 use crate::context::Context;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::{
+    BACKFILL, CALENDAR_AT, CASCADE, COMPACT, COUNT, CURSOR, DRY_RUN, ENABLED, EXPLAIN_AT, FATES_FROM, FATES_TO, FOLDER, FOLLOW, FORCE_JOB,
+    FORCE_SECRET, FORCE_TARGET, FROM_BYTE, FROM_FILE, HOOK_KEY, JOB, JOB_NAME, KEEP_INVITATION, KEY, LABEL, LAST_OCCURRENCE, LIMIT,
+    MADE_BY, NAME, NEEDS_WORKER, OWNER_OF_TARGET, PAUSE_ORIGIN, Parameter, REDONE, RESULT, SINCE, SORT, STATE, STEP_S, STEPS, STREAM, TEXT,
+    TIMERS_OF_JOB, TRIGGER, UNTIL, WITH_OUTPUT, WITH_POLICY, WORKER,
+};
 use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView, SkipRequest};
 use chrono_flow_api::views::cluster::{
     ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer,
@@ -43,10 +49,10 @@ use super::openapi::{self, named};
 use super::route::{ADMIN, ANY_ROLE, ANYONE, Content, EDITOR, OPERATOR, OWNER, RUNNER, Route, VIEWER, by, route};
 use Content::{Json, Page};
 
-const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "last_occurrence", "limit", "cursor"];
-const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "key", "steps", "limit", "cursor"];
-const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "key", "limit", "cursor"];
-const KEY: &[&str] = &["Idempotency-Key"];
+const JOB_FILTERS: &[Parameter] = &[NAME, ENABLED, LABEL, FOLDER, SORT, LAST_OCCURRENCE, LIMIT, CURSOR];
+const OCCURRENCE_FILTERS: &[Parameter] = &[RESULT, FOLDER, SINCE, UNTIL, KEY, STEPS, LIMIT, CURSOR];
+const RUN_FILTERS: &[Parameter] = &[STATE, SINCE, UNTIL, FOLDER, JOB_NAME, WORKER, TRIGGER, BACKFILL, KEY, LIMIT, CURSOR];
+const IDEMPOTENT: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
 
 fn job() -> Value {
@@ -84,13 +90,13 @@ fn object() -> Value {
 pub const ROUTES: &[Route] = &[
     route("GET", "/jobs", ANY_ROLE, "Lists jobs, by id or by `sort`.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
     route("POST", "/jobs", EDITOR, "Creates a job.", by!(jobs::create))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(job_body)
         .answers(&[(201, Json(job))])
         // If the request is repeated with its key after the job was deleted.
         .fails(&[404, 409]),
     route("POST", "/jobs/batch", EDITOR, "Creates several jobs, with ids in their order. Each has its own result.", by!(batch::create))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<NewJobs>)
         .answers(&[(200, Json(named::<BatchResults>))]),
     route(
@@ -103,33 +109,33 @@ pub const ROUTES: &[Route] = &[
     .reads(named::<NewJobs>)
     .answers(&[(200, Json(named::<BatchWarnings>))]),
     route("GET", "/jobs/by-name/{name}", ANY_ROLE, "Returns the job with this name.", by!(jobs::read_by_name))
-        .takes(&["last_occurrence"])
+        .takes(&[LAST_OCCURRENCE])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/by-name/{name}", EDITOR, "Creates the job with this name, or replaces it.", by!(jobs::put_by_name))
-        .takes(&["force"])
+        .takes(&[FORCE_JOB])
         .heeds(&["If-Match", "If-None-Match", "Idempotency-Key"])
         .reads(job_body_by_name)
         .answers(&[(200, Json(job)), (201, Json(job))])
         .fails(&[404, 409, 412]),
     route("GET", "/jobs/{id}", ANY_ROLE, "Returns a job.", by!(jobs::read))
-        .takes(&["last_occurrence"])
+        .takes(&[LAST_OCCURRENCE])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/{id}", EDITOR, "Replaces a job. Fields that are left out take their defaults.", by!(jobs::replace))
-        .takes(&["force"])
+        .takes(&[FORCE_JOB])
         .heeds(GUARDED)
         .reads(job_body)
         .answers(&[(200, Json(job))])
         .fails(&[404, 409, 412]),
     route("PATCH", "/jobs/{id}", OPERATOR, "Changes a job by a merge patch (RFC 7396).", by!(jobs::patch))
-        .takes(&["force"])
+        .takes(&[FORCE_JOB])
         .heeds(GUARDED)
         .reads(job_patch)
         .answers(&[(200, Json(job))])
         .fails(&[404, 409, 412]),
     route("DELETE", "/jobs/{id}", EDITOR, "Deletes a job. Its history stays.", by!(jobs::delete))
-        .takes(&["force"])
+        .takes(&[FORCE_JOB])
         .heeds(GUARDED)
         .answers(&[(204, Content::None), (202, Json(pending))])
         .fails(&[404, 409, 412]),
@@ -144,7 +150,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/jobs/{id}/timers", ANY_ROLE, "Lists the timers and deliveries of a job, the earliest first.", by!(timers::list))
-        .takes(&["limit", "cursor"])
+        .takes(&[LIMIT, CURSOR])
         .answers(&[(200, Page(named::<TimerView>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/timers", RUNNER, "Sets and deletes several timers. Each has its own result.", by!(timers::batch))
@@ -152,14 +158,14 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<TimerResults>))])
         .fails(&[404, 409]),
     route("GET", "/timers", ANY_ROLE, "Counts the timers and deliveries of each job, and says why due ones wait.", by!(timers::queues))
-        .takes(&["job", "limit", "cursor"])
+        .takes(&[TIMERS_OF_JOB, LIMIT, CURSOR])
         .answers(&[(200, Page(named::<TimerQueueView>))]),
     route("POST", "/jobs/{id}/preview", EDITOR, "Checks a new version of a job against its timers. Changes nothing.", by!(timers::preview))
         .reads(job_body)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("POST", "/jobs/{id}/run", RUNNER, "Starts a run now. Works for a paused job too.", by!(runs::run_now))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<StartRun>)
         .answers(&[(202, Json(named::<Run>))])
         .fails(&[404, 409]),
@@ -174,7 +180,7 @@ pub const ROUTES: &[Route] = &[
     .answers(&[(200, Page(named::<Run>))])
     .fails(&[404]),
     route("GET", "/jobs/{id}/next", ANY_ROLE, "Lists the next runs of a job.", by!(schedules::next_of_job))
-        .takes(&["count"])
+        .takes(&[COUNT])
         .answers(&[(200, Json(named::<Next>))])
         .fails(&[404]),
     route(
@@ -184,21 +190,21 @@ pub const ROUTES: &[Route] = &[
         "Lists all versions of a job, newest first, with their authors and changes.",
         by!(revisions::list),
     )
-    .takes(&["limit", "cursor"])
+    .takes(&[LIMIT, CURSOR])
     .answers(&[(200, Page(named::<RevisionView>))])
     .fails(&[404]),
     route("GET", "/jobs/{id}/explain", ANY_ROLE, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
-        .takes(&["at"])
+        .takes(&[EXPLAIN_AT])
         .answers(&[(200, Json(named::<Explanation>))])
         .fails(&[404]),
     route("GET", "/jobs/{id}/flow", ANY_ROLE, "Returns the jobs that `after` connects with a job.", by!(flows::of_job))
         .answers(&[(200, Json(named::<JobFlow>))])
         .fails(&[404]),
     route("GET", "/next", ANY_ROLE, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
-        .takes(&["folder", "count"])
+        .takes(&[FOLDER, COUNT])
         .answers(&[(200, Page(named::<Coming>))]),
     route("GET", "/fates", ANY_ROLE, "Counts scheduled runs and their results per interval.", by!(fates::read))
-        .takes(&["from", "to", "step_s", "folder", "job"])
+        .takes(&[FATES_FROM, FATES_TO, STEP_S, FOLDER, JOB])
         .answers(&[(200, Json(named::<FatesView>))])
         .fails(&[503]),
     route(
@@ -210,7 +216,7 @@ pub const ROUTES: &[Route] = &[
     )
     .answers(&[(200, Json(named::<Plan>))]),
     route("GET", "/folders", VIEWER, "Lists folders, with the number of jobs in each.", by!(folders::list))
-        .takes(&["folder", "pause_origin", "policy"])
+        .takes(&[FOLDER, PAUSE_ORIGIN, WITH_POLICY])
         .answers(&[(200, Page(named::<FolderListed>))]),
     route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(named::<FolderInfo>))]),
     route(
@@ -220,28 +226,28 @@ pub const ROUTES: &[Route] = &[
         "Replaces the pause and the notifications of a folder, and its policy if given.",
         by!(folders::replace),
     )
-    .takes(&["from_file"])
-    .heeds(KEY)
+    .takes(&[FROM_FILE])
+    .heeds(IDEMPOTENT)
     .reads(named::<FolderSettings>)
     .answers(&[(200, Json(named::<FolderChanged>))])
     .fails(&[409]),
     route("PATCH", "/folders/{path}", OPERATOR, "Changes the settings of a folder by a merge patch (RFC 7396).", by!(folders::patch))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<FolderSettings>)
         .answers(&[(200, Json(named::<FolderChanged>))])
         .fails(&[409]),
     route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs and its policy stay.", by!(folders::clear))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(204, Content::None)])
         .fails(&[409]),
     route("GET", "/policies", VIEWER, "Lists policies with their use. With `folder`, those that apply to it.", by!(folders::policies))
-        .takes(&["folder"])
+        .takes(&[FOLDER])
         .answers(&[(200, Page(named::<PolicyInfo>))]),
     route("GET", "/runs", ANY_ROLE, "Lists the runs of all jobs, newest first.", by!(runs::list))
         .takes(RUN_FILTERS)
         .answers(&[(200, Page(named::<Run>))]),
     route("GET", "/runs/search", ANY_ROLE, "Searches the output of runs for a text, newest first.", by!(search::read))
-        .takes(&["text", "job", "state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "key", "limit", "cursor"])
+        .takes(&[TEXT, JOB, STATE, SINCE, UNTIL, FOLDER, JOB_NAME, WORKER, TRIGGER, BACKFILL, KEY, LIMIT, CURSOR])
         .answers(&[(200, Json(named::<OutputSearch>))])
         .fails(&[404]),
     route("GET", "/runs/{run}", ANY_ROLE, "Returns a run.", by!(runs::read)).answers(&[(200, Json(named::<Run>))]).fails(&[404]),
@@ -262,7 +268,7 @@ pub const ROUTES: &[Route] = &[
         "Returns the output of a run. With `follow=true`, the response continues until the run ends.",
         by!(output::read),
     )
-    .takes(&["stream", "from", "follow"])
+    .takes(&[STREAM, FROM_BYTE, FOLLOW])
     .heeds(&["Last-Event-ID", "X-Chrono-Flow-Bytes"])
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
@@ -270,7 +276,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<Flow>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/resume", OPERATOR, "Repeats the steps and parts of a flow that did not succeed.", by!(flows::resume))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<ResumeFlow>)
         .answers(&[(202, Json(named::<Flow>))])
         .fails(&[404, 409]),
@@ -282,16 +288,16 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Page(named::<Occurrence>))])
         .fails(&[404]),
     route("GET", "/runs/{run}/occurrence", ANY_ROLE, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
-        .takes(&["redone"])
+        .takes(&[REDONE])
         .answers(&[(200, Json(named::<Occurrence>))])
         .fails(&[404]),
     route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<RepeatRun>)
         .answers(&[(202, Json(named::<Repaired>))])
         .fails(&[404, 409]),
     route("POST", "/runs/{run}/mark-done", OPERATOR, "Records work as done by hand, and starts later steps.", by!(occurrences::mark_done))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<MarkDone>)
         .answers(&[(202, Json(named::<Repaired>))])
         .fails(&[404, 409]),
@@ -300,11 +306,11 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(202, Json(named::<RepeatedTimers>))])
         .fails(&[404, 409]),
     route("POST", "/jobs/{id}/dismiss-timers", OPERATOR, "Gives up the timers that are not done.", by!(occurrences::dismiss_timers))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/deadlines", ANY_ROLE, "Lists the deadlines of jobs: overdue ones first, then by time.", by!(deadlines::list))
-        .takes(&["folder", "limit"])
+        .takes(&[FOLDER, LIMIT])
         .answers(&[(200, Page(named::<Deadline>))]),
     route("GET", "/jobs/{id}/deadline", ANY_ROLE, "Returns the deadline of a job with `notify.finish_by`.", by!(deadlines::read))
         .answers(&[(200, Json(named::<Deadline>))])
@@ -331,8 +337,8 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<HookInfo>)), (201, Json(named::<HookInfo>))])
         .fails(&[404, 409]),
     route("POST", "/hooks/{name}", ANYONE, "Starts the job of a hook. It needs the key of the hook, and no other token.", by!(hooks::call))
-        .takes(&["key"])
-        .heeds(KEY)
+        .takes(&[HOOK_KEY])
+        .heeds(IDEMPOTENT)
         .reads(payload)
         .answers(&[(200, Json(named::<HookAnswer>)), (202, Json(named::<HookAnswer>))])
         .fails(&[401, 409, 429]),
@@ -350,16 +356,16 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<Warned<SecretInfo>>)), (201, Json(named::<Warned<SecretInfo>>))])
         .fails(&[404, 409]),
     route("DELETE", "/secrets/{path}", EDITOR, "Deletes a stored secret. If it is in use, this needs `force=true`.", by!(secrets::delete))
-        .takes(&["force"])
+        .takes(&[FORCE_SECRET])
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/calendars", VIEWER, "Lists calendars.", by!(calendars::list)).answers(&[(200, Page(named::<CalendarView>))]),
     route("GET", "/calendars/{name}", VIEWER, "Returns a calendar with its jobs.", by!(calendars::read))
-        .takes(&["at"])
+        .takes(&[CALENDAR_AT])
         .answers(&[(200, Json(named::<CalendarView>))])
         .fails(&[404]),
     route("PUT", "/calendars/{name}", EDITOR, "Creates or replaces a calendar.", by!(calendars::replace))
-        .takes(&["dry_run"])
+        .takes(&[DRY_RUN])
         .heeds(&["If-Match", "If-None-Match", "Idempotency-Key"])
         .reads(named::<Calendar>)
         .answers(&[(200, Json(named::<CalendarChanged>)), (201, Json(named::<CalendarChanged>))])
@@ -372,19 +378,19 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Page(named::<SkipOrder>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/skips", OPERATOR, "Skips one coming run.", by!(skips::create))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<SkipRequest>)
         .answers(&[(201, Json(named::<SkipOrder>))])
         .fails(&[404, 409]),
     route("DELETE", "/jobs/{id}/skips/{at}", OPERATOR, "Takes a skip back.", by!(skips::undo))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
     route("GET", "/jobs/{id}/backfills", VIEWER, "Lists the backfills of a job, newest first.", by!(backfills::list_of_job))
         .answers(&[(200, Page(named::<Backfill>))])
         .fails(&[404]),
     route("POST", "/jobs/{id}/backfills", OPERATOR, "Runs a job for past instants. With `dry_run`, lists them.", by!(backfills::start))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .reads(named::<BackfillRequest>)
         .answers(&[(200, Json(named::<BackfillPreview>)), (201, Json(named::<Backfill>))])
         .fails(&[404, 409, 412]),
@@ -393,15 +399,15 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404]),
     route("POST", "/backfills/{backfill}/pause", OPERATOR, "Pauses a backfill. Its running commands go on.", by!(backfills::pause))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/backfills/{backfill}/resume", OPERATOR, "Resumes a paused backfill.", by!(backfills::resume))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/backfills/{backfill}/cancel", OPERATOR, "Cancels a backfill and its open runs.", by!(backfills::cancel))
-        .heeds(KEY)
+        .heeds(IDEMPOTENT)
         .answers(&[(200, Json(named::<Backfill>))])
         .fails(&[404, 409]),
     route("POST", "/schedules/preview", VIEWER, "Lists the next times of a schedule.", by!(schedules::preview))
@@ -450,7 +456,7 @@ pub const ROUTES: &[Route] = &[
         "Removes an invited worker from the cluster, and revokes its invitation, also one that other workers share.",
         by!(invitations::revoke),
     )
-    .takes(&["keep_invitation"])
+    .takes(&[KEEP_INVITATION])
     .answers(&[(204, Content::None)])
     .fails(&[404, 409]),
     // Not below `/workers/`, where `invitations` can be the name of a worker.
@@ -469,7 +475,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<ClusterInfo>))])
         .fails(&[404, 409]),
     route("POST", "/backup", ADMIN, "Returns a backup of everything, with the cluster secret.", by!(backup::create))
-        .takes(&["output"])
+        .takes(&[WITH_OUTPUT])
         .answers(&[(200, Content::Binary)])
         .fails(&[409]),
     route("POST", "/cluster/resume", ADMIN, "Ends the hold after a restore.", by!(backup::resume))
@@ -482,18 +488,18 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(named::<ClusterInfo>))])
         .fails(&[409]),
     route("GET", "/tokens", OWNER, "Lists tokens and browser sessions, newest first.", by!(tokens::list))
-        .takes(&["made_by"])
+        .takes(&[MADE_BY])
         .answers(&[(200, Page(named::<TokenView>))]),
     route("POST", "/tokens", OWNER, "Creates a token. It is shown only once.", by!(tokens::create))
         .reads(named::<NewToken>)
         .answers(&[(201, Json(named::<Warned<TokenView>>))])
         .fails(&[409]),
     route("DELETE", "/tokens/{token}", OWNER, "Revokes a token, and closes its connections.", by!(tokens::revoke))
-        .takes(&["cascade"])
+        .takes(&[CASCADE])
         .answers(&[(204, Content::None)])
         .fails(&[404]),
     route("GET", "/targets", EDITOR, "Lists notification targets with their latest errors.", by!(targets::list))
-        .takes(&["owner"])
+        .takes(&[OWNER_OF_TARGET])
         .answers(&[(200, Page(named::<TargetView>))]),
     route("GET", "/targets/{target}", EDITOR, "Returns a notification target.", by!(targets::read))
         .answers(&[(200, Json(named::<TargetView>))])
@@ -509,7 +515,7 @@ pub const ROUTES: &[Route] = &[
         "Deletes a notification target, and the messages that wait for it. If a job, a folder or a rule names it, this needs `force=true`.",
         by!(targets::delete),
     )
-    .takes(&["force"])
+    .takes(&[FORCE_TARGET])
     .answers(&[(204, Content::None)])
     .fails(&[404, 409]),
     route("POST", "/targets/{target}/test", OWNER, "Sends a test message to a target, and returns the result.", by!(targets::test))
@@ -525,7 +531,7 @@ pub const ROUTES: &[Route] = &[
         .reads(named::<CompareSecrets>)
         .answers(&[(200, Json(named::<SameSecrets>))]),
     route("DELETE", "/sessions/{person}", ADMIN, "Signs a person out of all browsers.", by!(tokens::sign_out))
-        .takes(&["cascade"])
+        .takes(&[CASCADE])
         .answers(&[(204, Content::None)])
         .fails(&[404]),
     route(
@@ -547,7 +553,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(204, Content::None)])
         .fails(&[404]),
     route("GET", "/audit", OWNER, "Lists all changes with their authors, newest first.", by!(audit::list))
-        .takes(&["limit", "cursor"])
+        .takes(&[LIMIT, CURSOR])
         .answers(&[(200, Page(named::<AuditRecord>))]),
     route("GET", "/whoami", ANY_ROLE, "Returns your identity and your rights.", by!(tokens::whoami))
         .answers(&[(200, Json(named::<WhoAmI>))]),
@@ -555,10 +561,10 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Content::Text)]),
     route("GET", "/healthz", ANYONE, "Returns 200 while the process runs.", by!(health::alive)).answers(&[(200, Json(object))]),
     route("GET", "/readyz", ANYONE, "Returns 200 if this controller is ready, otherwise 503 with the reasons.", by!(health::ready))
-        .takes(&["worker"])
+        .takes(&[NEEDS_WORKER])
         .answers(&[(200, Json(object))]),
     route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(describe))
-        .takes(&["compact"])
+        .takes(&[COMPACT])
         .answers(&[(200, Json(object))]),
     route("GET", "/", ANYONE, "Lists the main paths. Browsers are redirected to `/ui/`.", by!(health::index))
         .answers(&[(200, Json(object))]),
@@ -568,7 +574,7 @@ pub const ROUTES: &[Route] = &[
 async fn describe(context: Arc<Context>, request: Request) -> Answer {
     static DOCUMENT: LazyLock<Value> = LazyLock::new(|| openapi::document(ROUTES));
     let mut document = DOCUMENT.clone();
-    if request.query.boolean("compact")? == Some(true) {
+    if request.query.boolean(COMPACT)? == Some(true) {
         openapi::make_compact(&mut document["paths"]);
     }
     if !context.site.prefix.is_empty() {

@@ -16,7 +16,7 @@ const fn page(
     parameters: &'static [&'static str],
     handler: Handler,
 ) -> Route {
-    route(method, pattern, permit, "", handler).takes(parameters)
+    Route { page_parameters: parameters, ..route(method, pattern, permit, "", handler) }
 }
 
 /// The pages of the web UI. They are not a part of the API.

@@ -6,8 +6,11 @@ use futures::future::BoxFuture;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
+use chrono_flow_api::parameters::Parameter;
 use chrono_flow_model::Permit;
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
@@ -22,8 +25,10 @@ pub struct Route {
     pub permit: Option<Permit>,
     /// A description in one sentence.
     pub about: &'static str,
-    /// The supported query parameters.
-    pub parameters: &'static [&'static str],
+    /// The query parameters of a route of the API.
+    pub parameters: &'static [Parameter],
+    /// Those of a page. No document describes them, so they are only names.
+    pub page_parameters: &'static [&'static str],
     /// The supported headers.
     pub headers: &'static [&'static str],
     pub body: Option<Schema>,
@@ -61,6 +66,7 @@ pub const fn route(method: &'static str, pattern: &'static str, permit: Option<P
         permit,
         about,
         parameters: &[],
+        page_parameters: &[],
         headers: &[],
         body: None,
         answers: &[(200, Content::None)],
@@ -74,7 +80,14 @@ impl Route {
     pub fn is_call_of_hook(&self) -> bool {
         (self.method, self.pattern) == ("POST", "/hooks/{name}")
     }
-    pub const fn takes(self, parameters: &'static [&'static str]) -> Route {
+    pub fn has_parameter(&self, parameter: Parameter) -> bool {
+        self.parameters.iter().any(|own| own.name == parameter.name)
+    }
+    /// Parses the text after `?`, and refuses the parameters that this route does not take.
+    pub fn read_query(&self, text: &str) -> Result<Query, Problem> {
+        if self.page_parameters.is_empty() { Query::parse(text, self.parameters) } else { Query::parse(text, self.page_parameters) }
+    }
+    pub const fn takes(self, parameters: &'static [Parameter]) -> Route {
         Route { parameters, ..self }
     }
     pub const fn heeds(self, headers: &'static [&'static str]) -> Route {

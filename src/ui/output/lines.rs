@@ -6,13 +6,12 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use crate::ansi::{Style, paint};
+use chrono_flow_model::limits::SEARCHED_CHARS_MAX;
 use chrono_flow_model::text::alike::{folded, places};
 use chrono_flow_model::{OutputPart, Stream};
 
 /// A longer line is split into several rows.
 pub(super) const LINE_BYTES_MAX: usize = 16 * 1024;
-/// A text of up to this length is also found where a line is split.
-pub const TEXT_CHARS_MAX: usize = 256;
 
 /// The beginning of a line. Its text form is `offset.line.style`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -171,7 +170,7 @@ impl Lines {
         let row = Row { place, content: Content::Line { stream, bytes, before: std::mem::take(&mut self.before) } };
         if is_split {
             let plain = row.plain();
-            self.before = plain[plain.char_indices().nth_back(TEXT_CHARS_MAX).map_or(0, |(at, _)| at)..].to_owned();
+            self.before = plain[plain.char_indices().nth_back(SEARCHED_CHARS_MAX).map_or(0, |(at, _)| at)..].to_owned();
         }
         Some(row)
     }

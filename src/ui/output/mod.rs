@@ -7,5 +7,5 @@ mod lines;
 mod sheet;
 
 pub use grep::{Findings, Gap, Grep, Match, RunMatches};
-pub use lines::{Place, TEXT_CHARS_MAX};
+pub use lines::Place;
 pub use sheet::{Goal, Search, Sheet, last_lines, lines};

@@ -5,6 +5,7 @@ use crate::cli::CalendarCommand;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, or_empty, warn};
 use crate::times;
+use chrono_flow_api::parameters::CALENDAR_AT;
 use chrono_flow_api::views::calendars::CalendarView;
 use chrono_flow_model::ErrorCode;
 
@@ -20,7 +21,7 @@ pub fn run(api: &Api, screen: &Screen, command: CalendarCommand) -> Outcome {
             api.get("/calendars")?.show_table(screen, &["CALENDAR", "WEEKDAYS", "#CLOSED", "#OPEN", "#WINDOWS", "VALID UNTIL"], row)
         }
         CalendarCommand::Show { name, at } => {
-            let query = at.map(|at| times::instant(&at, screen.now)).transpose()?.map(|at| format!("?at={at}"));
+            let query = at.map(|at| times::instant(&at, screen.now)).transpose()?.map(|at| format!("?{CALENDAR_AT}={at}"));
             api.get(path(&name)? + &or_empty(query))?.show(screen, |view| show(screen, view))
         }
         CalendarCommand::Set(command) => edit::set(api, screen, &command),

@@ -7,6 +7,7 @@ use crate::cli::{CalendarImport, CalendarSet, Format};
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note, warn};
 use crate::times;
+use chrono_flow_api::parameters::DRY_RUN;
 use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
 use chrono_flow_documents::calendars::effects;
 use chrono_flow_documents::calendars::holidays::{self, Choices, Report, Sort};
@@ -162,7 +163,7 @@ impl Stored {
 
     fn put(&self, api: &Api, new: &Calendar, is_dry_run: bool) -> Result<ApiResponse, Failure> {
         let body = self.fields.clone().into_iter().chain(json!(new).as_object().cloned().unwrap_or_default()).collect();
-        let ask = Ask::send("PUT", format!("{}?dry_run={is_dry_run}", self.path), Some(body)).idempotent();
+        let ask = Ask::send("PUT", format!("{}?{DRY_RUN}={is_dry_run}", self.path), Some(body)).idempotent();
         api.call(&match self.revision {
             Some(revision) => ask.header("if-match", format!("\"{revision}\"")),
             None => ask.header("if-none-match", "*"),

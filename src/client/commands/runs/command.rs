@@ -9,6 +9,7 @@ use crate::commands::calendars::backfills;
 use crate::failure::Outcome;
 use crate::screen::{Screen, note, or_empty, text};
 use crate::times;
+use chrono_flow_api::parameters::EXPLAIN_AT;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{Explanation, RepeatRun};
@@ -100,7 +101,7 @@ fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
         pairs.push(("occurrence", or_empty(waiting::occurrence(api, run.id).map(|it| occurrence_line(screen, &it)))));
         if run.state == RunState::Skipped {
             let told: Option<Explanation<IgnoredAny>> =
-                waiting::read(api, &format!("/jobs/{}/explain?at={}", run.job_id, run.scheduled_at));
+                waiting::read(api, &format!("/jobs/{}/explain?{EXPLAIN_AT}={}", run.job_id, run.scheduled_at));
             pairs.extend(
                 told.and_then(|told| told.backfill).map(|offer| ("to run it", backfills::command_for(&run.job_id.to_string(), offer))),
             );

@@ -8,6 +8,7 @@ use crate::api::Api;
 use crate::commands::find_job::Found;
 use crate::failure::Failure;
 use crate::screen::{Screen, note};
+use chrono_flow_api::parameters::{LIMIT, STATE, UNTIL};
 use chrono_flow_api::views::summaries::RunSummary;
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{ErrorCode, JobId, RunState, Trigger, UnixMs};
@@ -79,7 +80,7 @@ pub fn meant(api: &Api, typed: &str, which: Which) -> Result<Meant, Failure> {
 }
 
 fn deleted_up_to(api: &Api, found: &Found) -> Option<String> {
-    let answer = api.get(format!("{}/runs?limit=1&until=1970-01-02T00:00:00Z", found.path())).ok()?;
+    let answer = api.get(format!("{}/runs?{LIMIT}=1&{UNTIL}=1970-01-02T00:00:00Z", found.path())).ok()?;
     answer.header(chrono_flow_api::views::runs::DELETED_UP_TO_HEADER).map(str::to_owned)
 }
 
@@ -114,7 +115,7 @@ pub fn newest_in_flow(api: &Api, found: &Found) -> Result<Option<String>, Failur
     for job in root.into_iter().chain([found.job.id]) {
         // A manual run of a root that fans out is a flow without the later steps.
         let counts = |member: &Member| member.flow.as_ref().is_some_and(|flow| flow.steps > 1 || job == found.job.id);
-        is_from_ledger |= api.pages_while(&format!("/jobs/{job}/runs"), &[("state", launched())], NEWEST_RUNS.into(), |page| {
+        is_from_ledger |= api.pages_while(&format!("/jobs/{job}/runs"), &[(STATE.name, launched())], NEWEST_RUNS.into(), |page| {
             runs.extend(page.read::<Vec<_>>()?.into_iter().filter(counts));
             Ok(false)
         })?;
@@ -133,8 +134,8 @@ fn launched() -> String {
 /// The latest runs of a job that were not skipped, newest first, without the parts of fan-outs.
 fn newest_runs(api: &Api, found: &Found) -> Result<Vec<RunSummary>, Failure> {
     // The server knows which run is the last. Above it, the list may have runs that a wrong clock dated ahead.
-    let until = found.job.last_run.as_ref().map(|last| ("until", (last.scheduled_at + 1).to_string()));
-    let (path, query) = (format!("{}/runs", found.path()), [("state", launched())].into_iter().chain(until).collect::<Vec<_>>());
+    let until = found.job.last_run.as_ref().map(|last| (UNTIL.name, (last.scheduled_at + 1).to_string()));
+    let (path, query) = (format!("{}/runs", found.path()), [(STATE.name, launched())].into_iter().chain(until).collect::<Vec<_>>());
     let mut runs: Vec<Member> = Vec::new();
     // All parts have the due time of their fan-out, and can fill many pages.
     for count in [NEWEST_RUNS.into(), 0] {

@@ -11,6 +11,7 @@ use crate::api::{Api, Ask, parse};
 use crate::cli::StreamName;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
+use chrono_flow_api::parameters::{FOLLOW, STREAM};
 use chrono_flow_api::views::events;
 use chrono_flow_api::views::summaries::RunSummary;
 
@@ -28,7 +29,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The current output of a run.
 pub fn so_far(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
-    let mut reader = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
+    let mut reader = api.open(&Ask::get(format!("/runs/{id}/output{}", query(stream, '?'))))?;
     let mut chunk = vec![0; CHUNK_BYTES];
     let (mut printer, mut is_empty) = (Printer::new(screen), true);
     loop {
@@ -68,12 +69,11 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Result<String, Failur
 }
 
 /// The query parameter for one stream.
-fn query(stream: StreamName, separator: char) -> &'static str {
-    match (stream, separator) {
-        (StreamName::Stdout, '?') => "?stream=stdout",
-        (StreamName::Stderr, '?') => "?stream=stderr",
-        (StreamName::Stdout, _) => "&stream=stdout",
-        (StreamName::Stderr, _) => "&stream=stderr",
+fn query(stream: Option<StreamName>, separator: char) -> String {
+    match stream {
+        Some(StreamName::Stdout) => format!("{separator}{STREAM}=stdout"),
+        Some(StreamName::Stderr) => format!("{separator}{STREAM}=stderr"),
+        None => String::new(),
     }
 }
 
@@ -99,7 +99,7 @@ struct Follower<'a> {
 
 impl<'a> Follower<'a> {
     fn new(api: &'a Api, screen: &'a Screen, id: &str, stream: Option<StreamName>) -> Follower<'a> {
-        let path = format!("/runs/{id}/output?follow=true{}", stream.map_or("", |stream| query(stream, '&')));
+        let path = format!("/runs/{id}/output?{FOLLOW}=true{}", query(stream, '&'));
         Follower { api, screen, printer: Printer::new(screen), path, is_one_stream: stream.is_some(), last_id: None }
     }
 

@@ -11,6 +11,7 @@ use crate::failure::{Failure, Outcome};
 use crate::progress::{self, Progress};
 use crate::screen::{Screen, note};
 use crate::times;
+use chrono_flow_api::parameters::{CURSOR, JOB, LIMIT, TEXT};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::{MatchingLine, OutputSearch};
 use chrono_flow_model::text::shell::flag;
@@ -38,15 +39,15 @@ pub fn grep(api: &Api, screen: &Screen, command: &RunGrep) -> Outcome {
 
 fn search(api: &Api, screen: &Screen, command: &RunGrep) -> Outcome {
     let selection = Selection::new(api, screen, &command.runs)?;
-    let more = job_id(api, command.runs.job.as_ref())?.map(|job| ("job", job)).into_iter().chain([("text", command.text.clone())]);
+    let more = job_id(api, command.runs.job.as_ref())?.map(|job| (JOB.name, job)).into_iter().chain([(TEXT.name, command.text.clone())]);
     let query: String = selection.query.iter().cloned().chain(more).map(|(name, value)| format!("{name}={}&", encode(&value))).collect();
     let lines_max = if command.runs.count == 0 { u64::MAX } else { command.runs.count };
     let (began, progress) = (Instant::now(), Progress::waiting("Searching"));
     let mut all = OutputSearch::<Value> { cursor: command.cursor.clone(), ..OutputSearch::default() };
     let (mut lines, mut last_run, mut is_from_ledger) = (0, None, false);
     loop {
-        let cursor = all.cursor.as_ref().map_or(String::new(), |cursor| format!("&cursor={}", encode(cursor)));
-        let answer = api.get(format!("/runs/search?{query}limit={}{cursor}", (lines_max - lines).min(PAGE_LINES)))?;
+        let cursor = all.cursor.as_ref().map_or(String::new(), |cursor| format!("&{CURSOR}={}", encode(cursor)));
+        let answer = api.get(format!("/runs/search?{query}{LIMIT}={}{cursor}", (lines_max - lines).min(PAGE_LINES)))?;
         is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger");
         for sent in add(&mut all, answer.read()?) {
             let found = MatchingLine::deserialize(&sent).map_err(Failure::of_response)?;

@@ -11,6 +11,7 @@ use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::screen::{Screen, note, or_empty, pairs};
 use crate::{hints, many, times};
+use chrono_flow_api::parameters::{FROM_BYTE, LIMIT, STATE};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_api::views::summaries::RunSummary;
@@ -49,10 +50,10 @@ pub fn list(api: &Api, screen: &Screen, command: &RunList) -> Outcome {
 
 /// The pages and the notifications count these as failures too.
 fn note_other_failures(api: &Api, screen: &Screen, path: &str, selection: &Selection) {
-    let filters = selection.query.iter().filter(|(name, _)| *name != "state");
+    let filters = selection.query.iter().filter(|(name, _)| *name != STATE.name);
     let query: String = filters.map(|(name, value)| format!("&{name}={}", encode(value))).collect();
-    let limit = if selection.is_local() { "" } else { "&limit=1" };
-    let runs: Vec<RunSummary> = hints::read(api, screen, format!("{path}?state=timed_out,lost{query}{limit}")).unwrap_or_default();
+    let limit = if selection.is_local() { String::new() } else { format!("&{LIMIT}=1") };
+    let runs: Vec<RunSummary> = hints::read(api, screen, format!("{path}?{STATE}=timed_out,lost{query}{limit}")).unwrap_or_default();
     if runs.iter().any(|run| selection.wants(run)) {
         note("note: other runs have timed out or were lost. To list them too: --state failed,timed_out,lost");
     }
@@ -178,7 +179,7 @@ fn last_lines(api: &Api, runs: &[Member]) -> HashMap<RunId, String> {
     let mut lines = HashMap::new();
     let read = |api: &Api, run: &&RunSummary| -> Result<String, Failure> {
         let from = run.output_bytes.saturating_sub(TAIL_BYTES);
-        let bytes = api.bytes(format!("/runs/{}/output?from={from}", run.id))?;
+        let bytes = api.bytes(format!("/runs/{}/output?{FROM_BYTE}={from}", run.id))?;
         let output = String::from_utf8_lossy(&bytes).into_owned();
         Ok(output.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().trim().to_owned())
     };

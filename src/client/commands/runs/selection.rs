@@ -9,12 +9,13 @@ use crate::commands::find_job::{Found, is_digits};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use crate::{hints, times};
+use chrono_flow_api::parameters::{BACKFILL, FOLDER, JOB_NAME, KEY, LABEL, LIMIT, SINCE, STATE, TRIGGER, UNTIL, WORKER};
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_model::{ErrorCode, JobId};
 
 /// The filters that releases 1 and 2 refuse.
-const NEWER: [&str; 4] = ["folder", "job_name", "worker", "trigger"];
+const NEWER: [&str; 4] = [FOLDER.name, JOB_NAME.name, WORKER.name, TRIGGER.name];
 
 pub struct Selection<'a> {
     pub query: Vec<(&'static str, String)>,
@@ -29,15 +30,15 @@ impl<'a> Selection<'a> {
         let time =
             |typed: &Option<String>| typed.as_ref().map(|typed| times::instant(typed, screen.now).map(|at| at.to_string())).transpose();
         let all = [
-            ("state", (!command.states.is_empty()).then(|| command.states.join(","))),
-            ("since", time(&command.since)?),
-            ("until", time(&command.until)?),
-            ("folder", command.folder.clone()),
-            ("job_name", command.job_name.clone()),
-            ("backfill", command.backfill.as_ref().map(|typed| backfills::look_up(api, typed)).transpose()?.map(|id| id.to_string())),
-            ("key", command.key.clone()),
-            ("worker", command.worker.clone()),
-            ("trigger", command.trigger.map(|trigger| trigger.name().to_owned())),
+            (STATE.name, (!command.states.is_empty()).then(|| command.states.join(","))),
+            (SINCE.name, time(&command.since)?),
+            (UNTIL.name, time(&command.until)?),
+            (FOLDER.name, command.folder.clone()),
+            (JOB_NAME.name, command.job_name.clone()),
+            (BACKFILL.name, command.backfill.as_ref().map(|typed| backfills::look_up(api, typed)).transpose()?.map(|id| id.to_string())),
+            (KEY.name, command.key.clone()),
+            (WORKER.name, command.worker.clone()),
+            (TRIGGER.name, command.trigger.map(|trigger| trigger.name().to_owned())),
         ];
         let query = all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         hints::unknown_folder(api, screen, command.folder.as_deref());
@@ -70,7 +71,8 @@ impl<'a> Selection<'a> {
 
 /// The jobs with these labels in this folder. None for all jobs.
 fn jobs(api: &Api, labels: &[String], folder: Option<&String>) -> Result<Option<HashSet<JobId>>, Failure> {
-    let query: Vec<_> = labels.iter().map(|label| ("label", label.clone())).chain(folder.map(|path| ("folder", path.clone()))).collect();
+    let query: Vec<_> =
+        labels.iter().map(|label| (LABEL.name, label.clone())).chain(folder.map(|path| (FOLDER.name, path.clone()))).collect();
     if query.is_empty() {
         return Ok(None);
     }
@@ -85,7 +87,7 @@ fn jobs(api: &Api, labels: &[String], folder: Option<&String>) -> Result<Option<
 /// The id of a typed job. Deleted jobs are found by their id.
 pub fn job_id(api: &Api, typed: Option<&String>) -> Result<Option<String>, Failure> {
     let Some(typed) = typed else { return Ok(None) };
-    match is_digits(typed).then(|| api.get(format!("/jobs/{typed}/runs?limit=1"))) {
+    match is_digits(typed).then(|| api.get(format!("/jobs/{typed}/runs?{LIMIT}=1"))) {
         Some(Ok(_)) => Ok(Some(typed.clone())),
         Some(Err(failure)) if !failure.is(ErrorCode::NoSuchJob) => Err(failure),
         _ => match Found::look_up(api, typed) {

@@ -13,6 +13,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
+use chrono_flow_api::parameters::{LIMIT, RESULT, STATE};
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
@@ -91,10 +92,10 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
 /// The warning about work of the schedule that goes on beside a manual run.
 fn older_work(api: &Api, found: &Found, manual: &RunSummary, is_in_flow: bool) -> Option<String> {
     let path = found.path();
-    let queued: Vec<Run> = waiting::read(api, &format!("{path}/runs?state=queued&limit={OPEN_READ_MAX}")).unwrap_or_default();
+    let queued: Vec<Run> = waiting::read(api, &format!("{path}/runs?{STATE}=queued&{LIMIT}={OPEN_READ_MAX}")).unwrap_or_default();
     still_waiting(manual.scheduled_at, &queued).or_else(|| {
         let open: Vec<OccurrenceSummary> =
-            is_in_flow.then(|| waiting::read(api, &format!("{path}/occurrences?result=open&limit={OPEN_READ_MAX}")))??;
+            is_in_flow.then(|| waiting::read(api, &format!("{path}/occurrences?{RESULT}=open&{LIMIT}={OPEN_READ_MAX}")))??;
         let older = open.iter().find(|it| !it.is_manual && it.flow_id.is_some() && it.due_at < manual.scheduled_at)?;
         Some(flow_still_open(older.due_at, older.run_id))
     })

@@ -8,6 +8,7 @@ use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty, pairs};
 use crate::times;
+use chrono_flow_api::parameters::TIMERS_OF_JOB;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::jobs::timers::{SetTimer, TimerQueueView, TimerState, TimerView};
 use chrono_flow_model::ErrorCode;
@@ -35,7 +36,7 @@ pub fn run(api: &Api, screen: &Screen, command: TimerCommand) -> Outcome {
 
 /// None also for an older server, which lacks the route.
 pub fn queue(api: &Api, found: &Found) -> Option<TimerQueueView> {
-    api.get(format!("/timers?job={}", found.job.id)).ok()?.read::<Vec<_>>().ok()?.pop()
+    api.get(format!("/timers?{TIMERS_OF_JOB}={}", found.job.id)).ok()?.read::<Vec<_>>().ok()?.pop()
 }
 
 fn address(found: &Found, key: &str) -> Result<String, Failure> {

@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::progress::Watch;
 use crate::screen::{or_empty, pairs};
 use crate::times;
+use chrono_flow_api::parameters::{REDONE, STATE};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary, WorkerSummary};
 use chrono_flow_model::worker::selects;
@@ -55,7 +56,7 @@ pub fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
 
 /// The occurrence of a run. None with an older server.
 pub fn occurrence(api: &Api, run: RunId) -> Option<OccurrenceSummary> {
-    read(api, &format!("/runs/{run}/occurrence?redone=true"))
+    read(api, &format!("/runs/{run}/occurrence?{REDONE}=true"))
 }
 
 fn describe(api: &Api, run: &RunSummary) -> Option<String> {
@@ -107,7 +108,7 @@ fn selected(api: &Api, selector: &BTreeMap<String, String>) -> Option<Vec<Worker
 }
 
 fn earlier_run(api: &Api, run: &RunSummary) -> Option<String> {
-    let open: Vec<RunSummary> = read(api, &format!("/jobs/{}/runs?state=queued,staged,running,unreachable", run.job_id))?;
+    let open: Vec<RunSummary> = read(api, &format!("/jobs/{}/runs?{STATE}=queued,staged,running,unreachable", run.job_id))?;
     let oldest = open.iter().rfind(|other| other.scheduled_at < run.scheduled_at)?;
     Some(format!("waiting for the end of the earlier run {}", oldest.id))
 }

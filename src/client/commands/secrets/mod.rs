@@ -11,6 +11,7 @@ use crate::api::{Api, Ask};
 use crate::cli::{Format, SecretCommand};
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
+use chrono_flow_api::parameters::FORCE_SECRET;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_model::ErrorCode;
@@ -39,7 +40,7 @@ pub fn run(api: &Api, screen: &Screen, command: SecretCommand) -> Outcome {
         }
         SecretCommand::Delete { paths, force } => {
             for path in paths {
-                api.delete(format!("{}?force={force}", address(&path)?), ErrorCode::NoSuchSecret)?;
+                api.delete(format!("{}?{FORCE_SECRET}={force}", address(&path)?), ErrorCode::NoSuchSecret)?;
                 if !screen.is_json() {
                     screen.line(format_args!("secret `{path}` deleted"))?;
                 }

@@ -14,6 +14,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::{Request, Tags};
+use chrono_flow_api::parameters::{CALENDAR_AT, DRY_RUN};
 use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_interface::{CalendarChange, CalendarEffects, EngineError};
@@ -28,7 +29,7 @@ pub async fn list(context: Arc<Context>, _: Request) -> Answer {
 
 /// `GET /calendars/{name}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let (name, at) = (request.path_value(), request.query.instant("at", &context.present())?);
+    let (name, at) = (request.path_value(), request.query.instant(CALENDAR_AT, &context.present())?);
     let is_current = context.engine.catch_up().await;
     let stored = context.engine.calendar(name, at).ok_or_else(|| absent(&context, name, is_current))?;
     let mut response = current(&view(&context, &stored).await, is_current)?;
@@ -38,7 +39,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// `PUT /calendars/{name}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
-    let (mut body, is_dry_run) = (request.object().await?, request.query.boolean("dry_run")? == Some(true));
+    let (mut body, is_dry_run) = (request.object().await?, request.query.boolean(DRY_RUN)? == Some(true));
     // A client may send back a response.
     if body.shift_remove("name").is_some_and(|name| !name.as_str().is_some_and(|name| same(name, request.path_value()))) {
         return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());

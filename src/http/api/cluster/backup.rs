@@ -16,6 +16,7 @@ use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::backup::{Head, Unfinished, Writer};
+use chrono_flow_api::parameters::WITH_OUTPUT;
 use chrono_flow_api::views::cluster::Resumed;
 use chrono_flow_model::{Backfill, BackfillState, ErrorCode};
 use chrono_flow_platform::commit;
@@ -28,7 +29,7 @@ const REASON_WAIT: Duration = Duration::from_secs(5);
 
 /// `POST /backup`
 pub async fn create(context: Arc<Context>, request: Request) -> Answer {
-    let has_output = request.query.boolean("output")?.unwrap_or(true);
+    let has_output = request.query.boolean(WITH_OUTPUT)?.unwrap_or(true);
     let place = context.backups.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::crowded(ErrorCode::Busy, "the server is already sending as many backups as it may"))?;
     let start = context.engine.begin_backup(context.caller.requester(None)).await?;

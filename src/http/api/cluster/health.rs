@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::json;
 
+use chrono_flow_api::parameters::NEEDS_WORKER;
 use chrono_flow_model::{Code, ErrorCode};
 use chrono_flow_platform::os::compat::Old;
 
@@ -40,7 +41,7 @@ pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
 
 /// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
 pub async fn ready(context: Arc<Context>, request: Request) -> Answer {
-    let needs_worker = request.query.boolean("worker")?;
+    let needs_worker = request.query.boolean(NEEDS_WORKER)?;
     let readiness = context.engine.readiness(needs_worker.unwrap_or_else(|| Old::Readyz.is_on()));
     if readiness.is_ready {
         let mut warnings: Vec<String> = readiness.troubles.iter().map(|trouble| trouble.summary.clone()).collect();

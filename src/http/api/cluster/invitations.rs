@@ -10,6 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::KEEP_INVITATION;
 use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use chrono_flow_model::rights::invitation::Directions;
 use chrono_flow_model::{Invitation, Misfit, WorkerId, WorkerLimits};
@@ -67,7 +68,7 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
 pub async fn revoke(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     let (worker, requester) = (WorkerId(request.path_value().to_owned()), context.caller.requester(None));
-    match request.query.boolean("keep_invitation")? {
+    match request.query.boolean(KEEP_INVITATION)? {
         Some(true) => context.engine.revoke_only_worker(worker, requester).await?,
         _ => context.engine.revoke_worker(worker, requester).await?,
     }

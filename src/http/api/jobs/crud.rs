@@ -16,6 +16,7 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::{Request, Tags, check_match};
 use crate::why::job_of;
+use chrono_flow_api::parameters::{CURSOR, ENABLED, FORCE_JOB, LABEL, LAST_OCCURRENCE, NAME};
 use chrono_flow_api::views::jobs::shown_spec::ShownSpec;
 use chrono_flow_api::views::jobs::{Deleted, JobView};
 use chrono_flow_api::warnings::times::of_moves;
@@ -44,7 +45,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
         let page = context.engine.sorted_jobs(asked.clone()).await?;
         (page.jobs, page.total, page.places.last().filter(|_| page.has_more).map(|last| sorting::cursor(&asked, last)))
     } else {
-        let page = context.engine.jobs(&filter, query.one("cursor")?.map(read_cursor).transpose()?, limit).await?;
+        let page = context.engine.jobs(&filter, query.one(CURSOR)?.map(read_cursor).transpose()?, limit).await?;
         let next = page.jobs.last().filter(|_| page.has_more).map(|last| format!("j{}", last.id));
         (page.jobs, page.total, next)
     };
@@ -98,7 +99,7 @@ async fn answer_read(context: &Context, query: &Query, job: Job, is_current: boo
 
 /// Occurrences cost more than last runs, so only clients that ask get them.
 async fn add_occurrences(context: &Context, query: &Query, views: &mut [JobView<ShownSpec<'_>>]) -> Result<(), Problem> {
-    if query.boolean("last_occurrence")? == Some(true) {
+    if query.boolean(LAST_OCCURRENCE)? == Some(true) {
         let jobs: Vec<JobId> = views.iter().map(|view| view.id).collect();
         let mut last: HashMap<_, _> = context.engine.last_occurrences(&jobs).await?.into_iter().map(|it| (it.job_id, it)).collect();
         views.iter_mut().for_each(|view| view.last_occurrence = last.remove(&view.id));
@@ -249,7 +250,7 @@ fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> 
 }
 
 fn is_forced(request: &Request) -> Result<bool, Problem> {
-    Ok(request.query.boolean("force")? == Some(true))
+    Ok(request.query.boolean(FORCE_JOB)? == Some(true))
 }
 
 /// `dropped` is the warning of a pause.
@@ -310,10 +311,10 @@ fn tag(response: &mut Response, revision: Revision) {
 
 async fn filter(context: &Context, query: &Query) -> Result<JobFilter, Problem> {
     let mut labels = Vec::new();
-    for text in query.all("label") {
+    for text in query.all(LABEL) {
         let whole = JobFilter { labels: vec![JobFilter::label(text)], ..JobFilter::default() };
         if whole.labels[0].0.is_empty() {
-            return Err(not_allowed("label", "", "`name` or `name=value`"));
+            return Err(not_allowed(LABEL, "", "`name` or `name=value`"));
         }
         // The text has the labels that `job create --label` reads from it, unless a job has it as one label.
         match pairs::label_of_release_2(text).and(pairs::labels(text).ok()) {
@@ -323,12 +324,12 @@ async fn filter(context: &Context, query: &Query) -> Result<JobFilter, Problem> 
             _ => labels.extend(whole.labels),
         }
     }
-    Ok(JobFilter { name: query.one("name")?.map(str::to_owned), is_enabled: query.boolean("enabled")?, labels, ..JobFilter::default() })
+    Ok(JobFilter { name: query.one(NAME)?.map(str::to_owned), is_enabled: query.boolean(ENABLED)?, labels, ..JobFilter::default() })
 }
 
 fn read_cursor(text: &str) -> Result<JobId, Problem> {
     let id = text.strip_prefix('j').and_then(|id| id.parse().ok());
-    id.map(JobId).ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+    id.map(JobId).ok_or_else(|| not_allowed(CURSOR, text, "a cursor from the `Link` header of this list"))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::{FROM_FILE, PAUSE_ORIGIN, WITH_POLICY};
 use chrono_flow_api::policy_warnings::of_policy;
 use chrono_flow_api::views::jobs::folders::FolderSettings;
 use chrono_flow_api::views::jobs::{FolderChanged, FolderListed};
@@ -30,10 +31,10 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
         folders.retain(|folder| folder.path == within || lies_in(&folder.path, &within));
     }
     // Older clients would export the field, and then refuse their own export.
-    if request.query.boolean(POLICY)? != Some(true) {
+    if request.query.boolean(WITH_POLICY)? != Some(true) {
         folders.iter_mut().for_each(|folder| folder.policy = None);
     }
-    let has_origin = request.query.boolean("pause_origin")? == Some(true);
+    let has_origin = request.query.boolean(PAUSE_ORIGIN)? == Some(true);
     let folders: Vec<_> = folders.into_iter().map(|folder| FolderListed::new(folder, has_origin)).collect();
     let mut response = reply::json(StatusCode::OK, &folders)?;
     reply::mark(&mut response, is_current, false);
@@ -64,7 +65,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     context.engine.catch_up().await;
     let old = set_on(&context, &path).await?;
     let notify = rule_after_put(&fields, folder.notify, &old.notify);
-    let is_by_hand = request.query.boolean("from_file")? != Some(true);
+    let is_by_hand = request.query.boolean(FROM_FILE)? != Some(true);
     let folder = Folder { notify, ..old.with_pause(folder.pause, is_by_hand) };
     let policy = fields.contains_key(POLICY).then(|| policy.unwrap_or_default());
     change(&context, path, folder, policy, context.caller.requester(request.key()?)).await

@@ -12,6 +12,7 @@ use crate::api::lookup;
 use crate::context::Context;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::CURSOR;
 use chrono_flow_model::{JobRecord, JobSpec, Revision, UnixMs};
 
 /// A version of a job.
@@ -34,7 +35,7 @@ pub struct RevisionView {
 /// `GET /jobs/{id}/revisions`: also works for deleted jobs.
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (id, query) = (request.job_id()?, &request.query);
-    let before = query.value("cursor", "a cursor from the `Link` header of this list")?;
+    let before = query.value(CURSOR, "a cursor from the `Link` header of this list")?;
     let is_current = context.engine.catch_up().await;
     let (records, older) = lookup::page_of_revisions(&context, id, before, query.limit()? as usize).await?;
     if records.is_empty() && !context.engine.job_existed(id) {

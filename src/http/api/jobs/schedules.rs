@@ -11,6 +11,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::COUNT;
 use chrono_flow_api::views::jobs::{Next, Preview, after_pause};
 use chrono_flow_model::jobs::rules;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
@@ -18,7 +19,7 @@ use chrono_flow_model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, li
 
 /// `GET /next`: each job once.
 pub async fn next(context: Arc<Context>, request: Request) -> Answer {
-    let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
+    let count = request.query.count(COUNT, limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
     let folder = lookup::folder(&context, &request.query).await?;
     let is_current = context.engine.catch_up().await;
     let mut response = reply::json(StatusCode::OK, &context.engine.coming(folder, context.now_to_show(), count as usize).await?)?;
@@ -28,7 +29,7 @@ pub async fn next(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /jobs/{id}/next`
 pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
-    let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
+    let count = request.query.count(COUNT, limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
     let mut response = reply::json(StatusCode::OK, &of_job(&context, &job, count))?;
     reply::mark(&mut response, is_current, false);

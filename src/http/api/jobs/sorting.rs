@@ -5,13 +5,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
+use chrono_flow_api::parameters::{CURSOR, SORT};
 use chrono_flow_interface::Sorting;
 use chrono_flow_model::jobs::order::{JobOrder, Place};
 use chrono_flow_model::{JobId, UnixMs};
 use chrono_flow_store::JobFilter;
 
 pub fn order(query: &Query) -> Result<Option<JobOrder>, Problem> {
-    query.value("sort", JobOrder::ALLOWED)
+    query.value(SORT, JobOrder::ALLOWED)
 }
 
 /// The page that the query asks for.
@@ -19,9 +20,9 @@ pub fn read(query: &Query, filter: JobFilter, now: UnixMs, limit: u32) -> Result
     let order = order(query)?.unwrap_or_default();
     let first =
         Sorting { filter, among: None, is_of_flows: false, folds_steps: false, order, as_of: now, after: None, limit: limit as usize };
-    let Some(text) = query.one("cursor")? else { return Ok(first) };
+    let Some(text) = query.one(CURSOR)? else { return Ok(first) };
     let (as_of, after) =
-        read_cursor(text, order).ok_or_else(|| not_allowed("cursor", text, "a cursor of this list, with the same `sort`"))?;
+        read_cursor(text, order).ok_or_else(|| not_allowed(CURSOR, text, "a cursor of this list, with the same `sort`"))?;
     Ok(Sorting { as_of, after: Some(after), ..first })
 }
 

@@ -17,6 +17,8 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::{job_json, json};
+use chrono_flow_api::parameters;
+use chrono_flow_api::parameters::TIMERS_OF_JOB;
 use chrono_flow_api::views::jobs::timers::{KeyedTimer, SetTimer, TimerBatch, TimerResult, TimerResults, TimerState, TimerView};
 use chrono_flow_api::views::open::Open;
 use chrono_flow_interface::{EngineError, JobChange, TimerEdited};
@@ -143,10 +145,10 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /timers`
 pub async fn queues(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let after = query.value("cursor", CURSOR)?.map(JobId);
+    let after = query.value(parameters::CURSOR, CURSOR)?.map(JobId);
     let limit = query.limit()? as usize;
     let is_current = context.engine.catch_up().await;
-    let mut queues = context.engine.timer_queues(query.value("job", "the id of a job")?.map(JobId));
+    let mut queues = context.engine.timer_queues(query.value(TIMERS_OF_JOB, "the id of a job")?.map(JobId));
     queues.retain(|queue| Some(queue.job_id) > after);
     let (page, rest) = queues.split_at(limit.min(queues.len()));
     let mut response = reply::json(StatusCode::OK, &page)?;
@@ -201,5 +203,5 @@ pub fn read_cursor(query: &Query) -> Result<Option<TimerCursor>, Problem> {
         let (at, number) = text.strip_prefix('t')?.split_once('.')?;
         Some((UnixMs(at.parse().ok()?).clamp(UnixMs(0), UnixMs::MAX), number.parse().ok()?))
     };
-    query.one("cursor")?.map(|text| read(text).ok_or_else(|| not_allowed("cursor", text, CURSOR))).transpose()
+    query.one(parameters::CURSOR)?.map(|text| read(text).ok_or_else(|| not_allowed(parameters::CURSOR, text, CURSOR))).transpose()
 }

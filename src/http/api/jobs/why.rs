@@ -12,6 +12,7 @@ use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::why::{self, Facts, LacksValues, MINUTE_MS, Present, Timers};
+use chrono_flow_api::parameters::EXPLAIN_AT;
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
@@ -38,8 +39,10 @@ const TRIAL_WAIT: Duration = Duration::from_secs(2);
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
-    let at =
-        request.query.instant("at", &context.present())?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
+    let at = request
+        .query
+        .instant(EXPLAIN_AT, &context.present())?
+        .ok_or_else(|| not_allowed(EXPLAIN_AT, "", "a time, such as 2026-01-31T12:00:00Z"))?;
     let is_current = context.engine.catch_up().await;
     let explanation = of(&context, id, at).await?.ok_or_else(|| lookup::absent(is_current))?;
     let mut response = reply::json(StatusCode::OK, &explanation)?;

@@ -9,6 +9,7 @@ use futures::future::try_join_all;
 use crate::auth::guard::{EngineGuard, StoreGuard};
 use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
+use chrono_flow_api::parameters::CURSOR;
 use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
 use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError, rows_of_page};
 
@@ -209,7 +210,7 @@ pub fn read_cursor(text: &str) -> Result<Cursor, Problem> {
             None => Cursor::BelowId(scheduled_at, id(rest)?),
         })
     };
-    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+    read().ok_or_else(|| not_allowed(CURSOR, text, "a cursor from the `Link` header of this list"))
 }
 
 #[cfg(test)]

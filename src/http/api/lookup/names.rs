@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::query::{Query, folder_path};
+use chrono_flow_api::parameters::FOLDER;
 use chrono_flow_model::text::alike::meant;
 
 /// The stored spelling of the first value in a path. `pattern` is that of the route.
@@ -25,6 +26,6 @@ pub async fn path_value(context: &Context, pattern: &str, typed: &str) -> Result
 
 /// The folder in the parameter `folder`.
 pub async fn folder(context: &Context, query: &Query) -> Result<Option<String>, Problem> {
-    let Some(typed) = query.one("folder")? else { return Ok(None) };
-    Ok(Some(context.engine.folder_meant(&folder_path(typed, "folder")?).await))
+    let Some(typed) = query.one(FOLDER)? else { return Ok(None) };
+    Ok(Some(context.engine.folder_meant(&folder_path(typed, FOLDER.name)?).await))
 }

@@ -10,6 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::CURSOR;
 use chrono_flow_model::AuditRecord;
 
 /// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
@@ -20,7 +21,7 @@ pub type Place = (u64, u64);
 
 /// `GET /audit`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    let (limit, before) = (request.query.limit()?, request.query.one("cursor")?.map(read_cursor).transpose()?);
+    let (limit, before) = (request.query.limit()?, request.query.one(CURSOR)?.map(read_cursor).transpose()?);
     let is_current = context.engine.catch_up().await;
     let (ledger, number, hash) = context.engine.audit().newest;
     let page = context.engine.audit_page(before, limit as usize).await?;
@@ -51,7 +52,7 @@ pub fn read_cursor(text: &str) -> Result<Place, Problem> {
         let number_of = |text: &str| text.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
         Some((number_of(ledger)?, number_of(number)?))
     };
-    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+    read().ok_or_else(|| not_allowed(CURSOR, text, "a cursor from the `Link` header of this list"))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::FORCE_SECRET;
 use chrono_flow_api::views::secrets::{SecretInfo, SecretValue};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_api::warnings::secrets::{is_short, short_secret};
@@ -35,7 +36,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
 /// `DELETE /secrets/{path}`
 pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    let is_forced = request.query.boolean("force")?.unwrap_or(false);
+    let is_forced = request.query.boolean(FORCE_SECRET)?.unwrap_or(false);
     let secret = find(&context, request.path_value()).await?;
     context.engine.delete_secret(&secret, is_forced, context.caller.requester(None)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))

@@ -13,6 +13,7 @@ use crate::message::json;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::{CASCADE, MADE_BY};
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_interface::{EngineError, Requester};
@@ -38,7 +39,7 @@ pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     context.engine.catch_up().await;
     let mut tokens = context.engine.tokens();
-    if let Some(maker) = request.query.one("made_by")? {
+    if let Some(maker) = request.query.one(MADE_BY)? {
         tokens = token::made_through(maker, &tokens);
     }
     let mut views: Vec<TokenView> = tokens.into_iter().map(|(id, token)| TokenView::new(id, token)).collect();
@@ -181,7 +182,7 @@ pub async fn sign_out(context: Arc<Context>, request: Request) -> Answer {
 
 async fn answer_end(context: &Context, mut request: Request, holder: Holder, code: ErrorCode, absent: &str) -> Answer {
     request.no_body().await?;
-    let cascades = request.query.boolean("cascade")?.unwrap_or(false);
+    let cascades = request.query.boolean(CASCADE)?.unwrap_or(false);
     match end(context, holder, request.path_value(), cascades).await? {
         0 => Err(Problem::new(code, absent)),
         _ => Ok(reply::empty(StatusCode::NO_CONTENT)),

@@ -13,6 +13,7 @@ use crate::message::problem::Problem;
 use crate::message::query::Query;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::CURSOR;
 use chrono_flow_api::views::runs::{CancelRun, RunNow, SEARCHED_TO_HEADER, StartRun};
 use chrono_flow_model::{Job, JobId, form, level};
 
@@ -82,7 +83,7 @@ pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
     let selection = selection::read(context, query, job, &context.present()).await?;
-    let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
+    let cursor = query.one(CURSOR)?.map(history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
     let (page, next) = history::page_at(&context.store, &context.engine, &selection, cursor, query.limit()?).await?;
     // If the history is empty, checks whether the job exists or has existed.

@@ -12,6 +12,8 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, folder_path, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters;
+use chrono_flow_api::parameters::{FATES_FROM, FATES_TO, FOLDER, JOB};
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
 use chrono_flow_model::{Fates, JobId, Scope, Unexplained, UnixMs};
 
@@ -48,12 +50,12 @@ pub struct StepView {
 /// `GET /fates`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let to = query.instant("to", &context.present())?.unwrap_or_else(|| context.now_to_show());
-    let from = query.instant("from", &context.present())?.unwrap_or(to - DAY_MS);
+    let to = query.instant(FATES_TO, &context.present())?.unwrap_or_else(|| context.now_to_show());
+    let from = query.instant(FATES_FROM, &context.present())?.unwrap_or(to - DAY_MS);
     let width = width(query)?;
     let (first, end) = (step_of(from), step_of(to - 1).saturating_add(1));
     if end.saturating_sub(first) > STEPS_MAX {
-        return Err(not_allowed("from", &from.to_string(), "at most 34 days before `to`"));
+        return Err(not_allowed(FATES_FROM, &from.to_string(), "at most 34 days before `to`"));
     }
     let scope = match scope(query)? {
         Scope::Folder(typed) => Scope::Folder(context.engine.folder_meant(&typed).await),
@@ -76,19 +78,19 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// How many five-minute steps are combined.
 fn width(query: &Query) -> Result<i32, Problem> {
-    let step_s = query.count("step_s", STEP_S, STEP_S_MAX)?;
+    let step_s = query.count(parameters::STEP_S, STEP_S, STEP_S_MAX)?;
     match step_s % STEP_S {
         0 => Ok((step_s / STEP_S) as i32),
-        _ => Err(not_allowed("step_s", &step_s.to_string(), "a multiple of 300")),
+        _ => Err(not_allowed(parameters::STEP_S, &step_s.to_string(), "a multiple of 300")),
     }
 }
 
 fn scope(query: &Query) -> Result<Scope, Problem> {
-    let job: Option<i64> = query.value("job", "the id of a job")?;
-    match (job, query.one("folder")?) {
-        (Some(_), Some(folder)) => Err(not_allowed("folder", folder, "no `folder` together with `job`")),
+    let job: Option<i64> = query.value(JOB, "the id of a job")?;
+    match (job, query.one(FOLDER)?) {
+        (Some(_), Some(folder)) => Err(not_allowed(FOLDER, folder, "no `folder` together with `job`")),
         (Some(job), None) => Ok(Scope::Job(JobId(job))),
-        (None, Some(folder)) => Ok(Scope::Folder(folder_path(folder, "folder")?)),
+        (None, Some(folder)) => Ok(Scope::Folder(folder_path(folder, FOLDER.name)?)),
         (None, None) => Ok(Scope::All),
     }
 }

@@ -20,6 +20,7 @@ use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use crate::message::sse::{self, PartEvents};
+use chrono_flow_api::parameters::{FOLLOW, FROM_BYTE, STREAM};
 use chrono_flow_api::views::events;
 use chrono_flow_api::views::events::BYTES_HEADER;
 use chrono_flow_model::input::words;
@@ -52,15 +53,15 @@ type Sender = mpsc::Sender<Result<Bytes, io::Error>>;
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
     let run = request.run_id()?;
-    let stream = match query.one("stream")? {
+    let stream = match query.one(STREAM)? {
         None => None,
         Some(name) => {
             let known = words::choose(name, [(Stream::Stdout, "stdout"), (Stream::Stderr, "stderr")], |(_, name)| name);
-            Some(known.ok_or_else(|| not_allowed("stream", name, "stdout, stderr"))?.0)
+            Some(known.ok_or_else(|| not_allowed(STREAM, name, "stdout, stderr"))?.0)
         }
     };
-    let follow: bool = query.boolean("follow")?.unwrap_or(false);
-    let from: u64 = query.value("from", "an offset in bytes")?.unwrap_or(0);
+    let follow: bool = query.boolean(FOLLOW)?.unwrap_or(false);
+    let from: u64 = query.value(FROM_BYTE, "an offset in bytes")?.unwrap_or(0);
     history::run(&context.store, &context.engine, run).await?.ok_or_else(Problem::no_such_run)?;
     if follow {
         let from = last_event_id(&request)?.unwrap_or(from);

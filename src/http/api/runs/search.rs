@@ -17,10 +17,12 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::parameters::{CURSOR, JOB, TEXT};
 use chrono_flow_api::views::runs::{MatchingLine, OutputGap, OutputSearch};
+use chrono_flow_model::limits::SEARCHED_CHARS_MAX;
 use chrono_flow_model::{JobId, Run, RunId, RunState, Stream};
 use chrono_flow_store::{RunCursor, RunSelection};
-use chrono_flow_ui::output::{Findings, Gap, Grep, Match, Place, RunMatches, TEXT_CHARS_MAX};
+use chrono_flow_ui::output::{Findings, Gap, Grep, Match, Place, RunMatches};
 
 use super::output::Reader;
 use super::selection;
@@ -40,7 +42,7 @@ const GAPS_MAX: u64 = 20;
 /// `GET /runs/search`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let job = query.value("job", "the id of a job")?.map(JobId);
+    let job = query.value(JOB, "the id of a job")?.map(JobId);
     let selection = selection::read(&context, query, job, &context.present()).await?;
     let search = OutputQuery::read(query, selection, query.limit()?.min(LINES_MAX) as usize, usize::MAX)?;
     let is_current = context.engine.catch_up().await;
@@ -85,7 +87,7 @@ impl Position {
         let (run, line) = text.split_once('_').map_or((text, None), |(run, line)| (run, Some(line)));
         match (history::read_cursor(run), line.map(str::parse).transpose()) {
             (Ok(Cursor::After(run)), Ok(line)) => Ok(Position { run, line }),
-            _ => Err(not_allowed("cursor", text, "the `cursor` of an earlier response to this search")),
+            _ => Err(not_allowed(CURSOR, text, "the `cursor` of an earlier response to this search")),
         }
     }
 
@@ -113,15 +115,15 @@ pub struct OutputQuery {
 impl OutputQuery {
     /// Reads `text` and `cursor`.
     pub fn read(query: &Query, mut selection: RunSelection, lines_max: usize, lines_of_run_max: usize) -> Result<OutputQuery, Problem> {
-        let text = query.one("text")?.unwrap_or_default();
+        let text = query.one(TEXT)?.unwrap_or_default();
         // Lines are searched as people see them, so a control character would never match.
-        if text.is_empty() || text.chars().count() > TEXT_CHARS_MAX || text.contains(|c: char| c.is_control() && c != '\t') {
-            return Err(not_allowed("text", text, &format!("1 to {TEXT_CHARS_MAX} characters of one line, without control characters")));
+        if text.is_empty() || text.chars().count() > SEARCHED_CHARS_MAX || text.contains(|c: char| c.is_control() && c != '\t') {
+            return Err(not_allowed(TEXT, text, &format!("1 to {SEARCHED_CHARS_MAX} characters of one line, without control characters")));
         }
         if selection.filter.states.is_empty() {
             selection.filter.states = RunState::launched();
         }
-        let from = query.one("cursor")?.map(Position::read).transpose()?;
+        let from = query.one(CURSOR)?.map(Position::read).transpose()?;
         Ok(OutputQuery { text: text.to_owned(), selection, from, lines_max, lines_of_run_max })
     }
 

@@ -6,20 +6,21 @@ use crate::api::lookup;
 use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
+use chrono_flow_api::parameters::{BACKFILL, JOB_NAME, KEY, Parameter, SINCE, STATE, TRIGGER, UNTIL, WORKER};
 use chrono_flow_model::input::words;
 use chrono_flow_model::{JobId, RunId, RunState, Trigger};
 use chrono_flow_store::{RunFilter, RunSelection};
 
 /// Times are read in the zone of `now`.
 pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zoned) -> Result<RunSelection, Problem> {
-    let mut filter = RunFilter { job, states: states(query)?, since: query.instant("since", now)?, until: query.instant("until", now)? };
-    let trigger = query.one("trigger")?.map(|name| choose("trigger", name, &Trigger::ALL, Trigger::name)).transpose()?;
-    let name = |parameter: &str| match query.one(parameter)? {
+    let mut filter = RunFilter { job, states: states(query)?, since: query.instant(SINCE, now)?, until: query.instant(UNTIL, now)? };
+    let trigger = query.one(TRIGGER)?.map(|name| choose(TRIGGER, name, &Trigger::ALL, Trigger::name)).transpose()?;
+    let name = |parameter: Parameter| match query.one(parameter)? {
         Some("") => Err(not_allowed(parameter, "", "a name")),
         name => Ok(name.map(str::to_owned)),
     };
-    let (job_name, worker) = (name("job_name")?, name("worker")?);
-    let backfill = query.value("backfill", "the id of a backfill")?.map(RunId);
+    let (job_name, worker) = (name(JOB_NAME)?, name(WORKER)?);
+    let backfill = query.value(BACKFILL, "the id of a backfill")?.map(RunId);
     // Its time has an index.
     if let Some(known) = backfill.and_then(|id| context.engine.backfill(id).ok()) {
         filter.since = filter.since.max(Some(known.from));
@@ -30,18 +31,23 @@ pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zo
 
 /// The key of a timer or a delivery.
 pub fn key(query: &Query) -> Result<Option<String>, Problem> {
-    match query.one("key")? {
-        Some("") => Err(not_allowed("key", "", "the key of a timer or a delivery")),
+    match query.one(KEY)? {
+        Some("") => Err(not_allowed(KEY, "", "the key of a timer or a delivery")),
         key => Ok(key.map(str::to_owned)),
     }
 }
 
 fn states(query: &Query) -> Result<Vec<RunState>, Problem> {
-    choices(query, "state", &RunState::ALL, RunState::name)
+    choices(query, STATE, &RunState::ALL, RunState::name)
 }
 
 /// The values of a parameter that can be repeated, or have a list.
-pub fn choices<T: Copy + PartialEq>(query: &Query, parameter: &str, all: &[T], name: fn(T) -> &'static str) -> Result<Vec<T>, Problem> {
+pub fn choices<T: Copy + PartialEq>(
+    query: &Query,
+    parameter: Parameter,
+    all: &[T],
+    name: fn(T) -> &'static str,
+) -> Result<Vec<T>, Problem> {
     let mut chosen = Vec::new();
     for typed in query.all(parameter).flat_map(|names| names.split(',')) {
         let value = choose(parameter, typed, all, name)?;
@@ -52,7 +58,7 @@ pub fn choices<T: Copy + PartialEq>(query: &Query, parameter: &str, all: &[T], n
     Ok(chosen)
 }
 
-fn choose<T: Copy>(parameter: &str, typed: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Problem> {
+fn choose<T: Copy>(parameter: Parameter, typed: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Problem> {
     let known = || all.iter().copied().map(name).collect::<Vec<_>>().join(", ");
     words::choose(typed, all.iter().copied(), name).ok_or_else(|| not_allowed(parameter, typed, &known()))
 }

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::routes::route::Route;
+use chrono_flow_api::parameters::CURSOR;
 
 struct Header {
     name: &'static str,
@@ -72,7 +73,7 @@ impl Place {
             Place::Status(own) => status == *own,
             _ if status >= 300 => false,
             Place::Routes(routes) => routes.iter().any(|own| own.split_once(' ') == Some((route.method, route.pattern))),
-            Place::Pages => route.parameters.contains(&"cursor"),
+            Place::Pages => route.has_parameter(CURSOR),
             Place::Reads => route.method == "GET" && route.permit.is_some(),
         }
     }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use chrono_flow_api::views::problem::ProblemView;
 
 use super::route::{Content, Route};
-use parameters::parameter;
+use parameters::{describe, header, in_path};
 use schemas::Schemas;
 pub use schemas::{make_compact, named};
 
@@ -85,12 +85,7 @@ fn operation(route: &Route, problem: &Value, schemas: &mut Schemas) -> Value {
         let meaning = ERRORS.iter().find(|(known, _)| *known == status).map_or("", |(_, meaning)| meaning);
         respond(status, json!({"description": meaning, "content": problem}));
     }
-    let in_path = route.pattern.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
-    let describe = |name, place| parameter(route.pattern, name, place);
-    let parameters = in_path.map(|name| describe(name, "path"));
-    let parameters = parameters.chain(route.parameters.iter().map(|name| describe(name, "query")));
-    let mut parameters: Vec<Value> = parameters.chain(route.headers.iter().map(|name| describe(name, "header"))).collect();
-    parameters.iter_mut().for_each(|parameter| schemas::make_enums_plain(&mut parameter["schema"]));
+    let parameters = parameters_of(route);
     let mut operation =
         json!({"summary": route.about, "operationId": operation_id(route), "parameters": parameters, "responses": responses});
     if let Some(body) = route.body {
@@ -100,6 +95,17 @@ fn operation(route: &Route, problem: &Value, schemas: &mut Schemas) -> Value {
         operation["security"] = if route.is_call_of_hook() { json!([{"hook_key": []}, {}]) } else { json!([]) };
     }
     operation
+}
+
+fn parameters_of(route: &Route) -> Vec<Value> {
+    let segments = route.pattern.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
+    let mut all: Vec<Value> = segments.map(|segment| describe(in_path(route.pattern, segment), "path")).collect();
+    all.extend(route.parameters.iter().map(|parameter| describe(*parameter, "query")));
+    all.extend(route.headers.iter().map(|name| describe(header(name), "header")));
+    for parameter in &mut all {
+        schemas::make_enums_plain(&mut parameter["schema"]);
+    }
+    all
 }
 
 fn request_body(route: &Route, schema: Value, schemas: &mut Schemas) -> Value {

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::output::TEXT_CHARS_MAX;
 use crate::widgets::{icon, query_value};
 use chrono_flow_model::Trigger;
+use chrono_flow_model::limits::SEARCHED_CHARS_MAX;
 
 /// A longer list is not shown, and the value must be typed.
 const CHOICES_MAX: usize = 200;
@@ -82,7 +82,7 @@ pub fn form(show: &str, filters: &Filters, choices: &Choices, wrong: Option<&str
                 "Output contains"
                 span.search {
                     (icon("search"))
-                    input type="search" name="text" value=(filters.text) maxlength=(TEXT_CHARS_MAX) placeholder="Any text" spellcheck="false" aria-keyshortcuts="/";
+                    input type="search" name="text" value=(filters.text) maxlength=(SEARCHED_CHARS_MAX) placeholder="Any text" spellcheck="false" aria-keyshortcuts="/";
                 }
             }
             (typed("job", "Job", filters.job, "Any", Some("known-jobs")))

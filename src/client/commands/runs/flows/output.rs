@@ -13,6 +13,7 @@ use crate::commands::runs::{follow, waiting};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Watch;
 use crate::screen::{Screen, note, or_empty};
+use chrono_flow_api::parameters::{SINCE, UNTIL};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
@@ -103,7 +104,7 @@ fn show_try(api: &Api, screen: &Screen, id: &str) -> Result<(RunSummary, String)
 /// The id of the next attempt, if the server has one.
 fn retry_of(api: &Api, run: &RunSummary) -> Result<Option<RunId>, Failure> {
     let due = run.scheduled_at;
-    let query = [("since", due.to_string()), ("until", (due + 1).to_string())];
+    let query = [(SINCE.name, due.to_string()), (UNTIL.name, (due + 1).to_string())];
     let mut retry = None;
     api.pages_while(&format!("/jobs/{}/runs", run.job_id), &query, 0, |page| {
         let runs: Vec<RunSummary> = page.read()?;
