@@ -28,7 +28,7 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     }
     let lead = "no connected worker matches some jobs that are due";
     let found = trouble(TroubleCode::NoMatchingWorker, &format!("{lead}: {}", some_names(&names)))
-        .means("Their runs wait, as long as `catch_up` allows. Then they are skipped. NextFires and deliveries wait without a limit.")
+        .means("Their runs wait, as long as `catch_up` allows. Then they are skipped. Timers and deliveries wait without a limit.")
         .advise(
             "Start a worker with the labels of their `worker_selector` and policy, or change those. With `same_worker`, end the drain. \
              Jobs with `container` need --containers, and such a worker needs --run-as for other jobs.",
