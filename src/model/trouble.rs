@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::UnixMs;
 use super::codes::troubles::{Audience, TroubleCode};
 use super::limits::DAY_MS;
-use crate::TroubleCode;
 
 /// For people, more troubles with one code become one.
 pub const SINGLES_MAX: usize = 5;
@@ -72,9 +71,9 @@ pub enum Finding {
 }
 
 /// Creates a trouble. Makes a sentence of its summary.
-pub fn trouble(code: impl Into<&'static str>, summary: &str) -> Trouble {
+pub fn trouble(code: TroubleCode, summary: &str) -> Trouble {
     Trouble {
-        code: code.into(),
+        code: code.name(),
         subject: None,
         subjects: Vec::new(),
         since: UnixMs(0),

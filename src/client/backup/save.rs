@@ -13,8 +13,8 @@ use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::screen::Screen;
 use chrono_flow_api::backup::{BackupError, Contents, Head, MAGIC, Reader};
-use chrono_flow_platform::os::new_file::NewFile;
 use chrono_flow_api::parameters::WITH_OUTPUT;
+use chrono_flow_platform::os::new_file::NewFile;
 use chrono_flow_platform::os::privacy;
 
 use super::summary;

@@ -3,7 +3,6 @@
 use rusqlite::ErrorCode::*;
 
 use crate::StoreError;
-use chrono_flow_model::ErrorCode;
 
 impl From<rusqlite::Error> for StoreError {
     fn from(error: rusqlite::Error) -> StoreError {

@@ -15,7 +15,6 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension};
 
 use super::error::is_damage;
 use crate::{Result, StoreError};
-use chrono_flow_model::ErrorCode;
 use chrono_flow_platform::os::disk::{LOG_BYTES_MAX, Room};
 
 /// "CrFl": the application id of databases of Chrono-Flow.

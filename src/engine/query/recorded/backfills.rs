@@ -3,7 +3,7 @@
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::settings::OPEN_BACKFILLS;
 use chrono_flow_model::trouble::trouble;
-use chrono_flow_model::{Backfill, BackfillState, Trouble, UnixMs};
+use chrono_flow_model::{Backfill, BackfillState, Trouble, TroubleCode, UnixMs};
 
 use super::MISSING_SHOWN_MS;
 
@@ -31,7 +31,7 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = Trouble> {
         let name = ledger.job(job_id)?.spec.name;
         let only = serde_json::to_value(only).ok()?;
         let rest = format!("job backfill {job_id} --from {cursor} --until {until} --only {}", only.as_str()?);
-        let found = trouble("backfill_dropped", &format!("the restore has ended a backfill of `{name}`"))
+        let found = trouble(TroubleCode::BackfillDropped, &format!("the restore has ended a backfill of `{name}`"))
             .about(id)
             .means(&format!("At the backup, {succeeded} of its {total} times had succeeded, and {failed} had failed."))
             .concerns("the restore has ended a backfill", [name.into()]);

@@ -8,7 +8,7 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::settings::named::{Settings, in_words};
 use chrono_flow_model::settings::{Backup, UNREADABLE_JOBS, backup_of};
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{Trouble, UnixMs, WorkerInfo};
+use chrono_flow_model::{Trouble, TroubleCode, UnixMs, WorkerInfo};
 
 use super::troubles::trouble;
 
@@ -52,7 +52,7 @@ pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, 
     let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
     let advice =
         if takes_workers { "Start them, with --controllers if the address has changed" } else { "Start this server with --rpc-listen" };
-    let found = trouble("workers_not_returned", &format!("these invited workers are not connected after the restore: {names}"))
+    let found = trouble(TroubleCode::WorkersNotReturned, &format!("these invited workers are not connected after the restore: {names}"))
         .means("They get no runs. Commands that still run there are unknown, so a new run may start beside them.")
         .advise_command(&format!("{advice}. If one is gone for good"), "worker forget NAME");
     Some(Trouble { since: now, ..found })

@@ -7,8 +7,8 @@ use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{
-    Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, Job, JobId, Permit, RunId, SkipOrder,
-    UnixMs, form,
+    Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, ErrorCode, Job, JobId, Permit, RunId,
+    SkipOrder, UnixMs, form,
 };
 
 use super::checks::{EngineGuard, Outcome};
@@ -32,7 +32,7 @@ impl EngineGuard {
     pub fn no_such_calendar(&self, name: &str) -> FlowError {
         let calendars = self.calendars();
         let names: Vec<&str> = calendars.iter().map(|calendar| calendar.name.as_str()).collect();
-        let error = FlowError::new("no_such_calendar", "there is no such calendar", "To see their names: chrono-flow calendar list");
+        let error = FlowError::new(ErrorCode::NoSuchCalendar, "there is no such calendar", "To see their names: chrono-flow calendar list");
         FlowError { suggestion: form::nearest(name, &names).map(str::to_owned), ..error }
     }
 

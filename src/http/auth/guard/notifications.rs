@@ -1,6 +1,7 @@
 //! Restricts notification targets to those that the caller may use. Admins change all of them, and owners those of their folders.
 
 use chrono_flow_interface::{DeadlineQuery, EngineError, Notifications, NotificationsChange, Requester};
+use chrono_flow_model::codes::troubles::Audience;
 use chrono_flow_model::jobs::folder::{common_folder, folders_of};
 use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};
@@ -82,14 +83,21 @@ impl EngineGuard {
     /// Those who manage a target get the reason why it fails. Teams learn only that one fails which they may use.
     pub(super) fn show_target_troubles(&self, troubles: &mut Vec<Trouble>) {
         let usable = std::cell::LazyCell::new(|| self.notifications().targets);
-        troubles.retain(|trouble| match trouble.code {
-            "target_failing" => self.inspects_all() || usable.iter().any(|(name, ..)| Some(name) == trouble.subject.as_ref()),
-            "target_losing" | "target_untested" => {
+        troubles.retain(|trouble| match trouble.audience() {
+            Audience::UsersOfTarget => self.inspects_all() || usable.iter().any(|(name, ..)| Some(name) == trouble.subject.as_ref()),
+            Audience::ManagersOfTarget { .. } => {
                 self.inspects_all() || usable.iter().any(|(name, target, _)| Some(name) == trouble.subject.as_ref() && self.manages(target))
             }
-            _ => true,
+            // `own_part` decides.
+            Audience::AllTeams
+            | Audience::InspectorsOfAll
+            | Audience::TeamsOfJobs
+            | Audience::HolderOfToken
+            | Audience::ViewersOfCalendar => true,
         });
-        let has_reason = |trouble: &&mut Trouble| matches!(trouble.code, "target_failing" | "target_losing");
+        let has_reason = |trouble: &&mut Trouble| {
+            matches!(trouble.audience(), Audience::UsersOfTarget | Audience::ManagersOfTarget { with_error: true })
+        };
         for trouble in troubles.iter_mut().filter(has_reason) {
             let state = usable.iter().find(|(name, ..)| Some(name) == trouble.subject.as_ref());
             if let Some(why) = state.and_then(|(.., state)| state.trouble.as_deref()) {

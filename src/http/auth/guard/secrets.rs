@@ -5,7 +5,7 @@ use chrono_flow_api::warnings::secrets::{file_wins, shared_user, target_secret_o
 use chrono_flow_interface::{EngineError, FlowError, Requester};
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::settings::SECRET;
-use chrono_flow_model::{EnvValue, JobSpec, Target, Warning};
+use chrono_flow_model::{EnvValue, ErrorCode, JobSpec, Target, Warning};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -65,7 +65,7 @@ impl EngineGuard {
         let users = secret.users_in_words();
         if !is_forced && !users.is_empty() {
             let cause = format!("the secret `{}` is used by {users}", secret.path);
-            return Err(FlowError::new("secret_named", cause, "Change them first, or delete it with `force`").into());
+            return Err(FlowError::new(ErrorCode::SecretNamed, cause, "Change them first, or delete it with `force`").into());
         }
         engine.set_secret(&secret.path, None, requester).await
     }

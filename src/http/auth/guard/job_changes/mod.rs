@@ -5,6 +5,7 @@
 mod allowed;
 
 use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_model::codes::errors::Disclosure;
 use chrono_flow_model::{Job, JobId, JobSpec, Permit, Warning};
 
 use super::checks::{EngineGuard, Outcome};
@@ -103,7 +104,7 @@ impl EngineGuard {
     fn show_refusal(&self, error: EngineError, edited: Option<JobId>) -> EngineError {
         let has_hidden_steps = || edited.is_some_and(|job| self.has_hidden_steps(job));
         match self.show_error(error) {
-            EngineError::Flow(mut error) if error.code == "has_timers" && has_hidden_steps() => {
+            EngineError::Flow(mut error) if error.disclosure() == Disclosure::NoTimerDetails && has_hidden_steps() => {
                 error.cause = "the parameters of timers or deliveries in this flow would be invalid".into();
                 EngineError::Flow(error)
             }

@@ -3,10 +3,11 @@
 use crate::auth::guard::checks::{EngineGuard, Outcome};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_interface::{EngineError, FlowError, RepairPlan, Requester};
+use chrono_flow_model::codes::errors::Disclosure;
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
-use chrono_flow_model::{JobId, Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
+use chrono_flow_model::{ErrorCode, JobId, Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
 
 const SELECTED: &str = "all steps that would run";
 
@@ -87,9 +88,7 @@ impl EngineGuard {
     /// Objections about values name a parameter of their step.
     fn show_objection(&self, error: EngineError) -> EngineError {
         match self.show_error(error) {
-            EngineError::Flow(error)
-                if error.has_hidden && matches!(error.code, "values_gone" | "value_missing" | "value_refused" | "invalid_value") =>
-            {
+            EngineError::Flow(error) if error.has_hidden && error.disclosure() == Disclosure::NothingInRepair => {
                 self.lacks(Permit::Operate, SELECTED)
             }
             error => error,
@@ -100,11 +99,11 @@ impl EngineGuard {
 fn check_mark(reason: &str, given: &Values) -> Outcome<()> {
     if reason.trim().is_empty() || reason.chars().count() > MARK_REASON_CHARS_MAX || reason.contains(char::is_control) {
         let cause = format!("`reason` must be one line of 1 to {MARK_REASON_CHARS_MAX} characters");
-        return Err(FlowError::new("invalid_value", cause, "Say how the work was done").at("reason").into());
+        return Err(FlowError::new(ErrorCode::InvalidValue, cause, "Say how the work was done").at("reason").into());
     }
     if !values::are_valid(given) {
         let cause = format!("`values` must have valid names, one line for each value, and at most {VALUES_BYTES_MAX} bytes together");
-        return Err(FlowError::new("invalid_value", cause, "A name has letters, digits, `_`, `.` and `-`").at("values").into());
+        return Err(FlowError::new(ErrorCode::InvalidValue, cause, "A name has letters, digits, `_`, `.` and `-`").at("values").into());
     }
     Ok(())
 }

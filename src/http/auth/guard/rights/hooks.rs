@@ -7,7 +7,7 @@ use chrono_flow_interface::{EngineApi, FlowError, Requester};
 use chrono_flow_model::hooks::{Call, CallResult, Hook, HookAnswer, HookInfo, Refused};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
 use chrono_flow_model::text::alike::meant;
-use chrono_flow_model::{Job, JobId, Permit};
+use chrono_flow_model::{ErrorCode, Job, JobId, Permit};
 
 impl EngineGuard {
     /// Without `url` and `calls`, like all reads here.
@@ -110,8 +110,9 @@ impl EngineGuard {
     async fn job_for_hook(&self, hook: &Hook) -> Outcome<Job> {
         let name = self.job_meant(&hook.job).await;
         self.need(self.caller.rights.over_job(&name), Permit::Start, &format!("the job `{name}`"))?;
-        let absent =
-            || FlowError::new("invalid_value", format!("there is no job `{name}`"), "Give the hook a job by its whole name").at("job");
+        let absent = || {
+            FlowError::new(ErrorCode::InvalidValue, format!("there is no job `{name}`"), "Give the hook a job by its whole name").at("job")
+        };
         let job = self.job_named(&name).ok_or_else(absent)?;
         self.need_flow(job.id, Permit::Start).await.map(|()| job)
     }
