@@ -196,11 +196,12 @@ impl Api {
 
     /// Deletes an object. If an earlier attempt may have deleted it, the error `gone` counts as success. Returns the body of the response,
     /// which may be empty.
-    pub fn delete(&self, path: String, gone: ErrorCode) -> Result<String, Failure> {
+    pub fn delete(&self, path: String, gone: impl Into<Option<ErrorCode>>) -> Result<String, Failure> {
+        let gone = gone.into();
         let ask = Ask { method: "DELETE", ..Ask::get(path) };
         let mut is_repeated = false;
         match self.open_noting(&ask, &mut is_repeated) {
-            Err(failure) if is_repeated && failure.is(gone) => Ok(String::new()),
+            Err(failure) if is_repeated && gone.is_some_and(|gone| failure.is(gone)) => Ok(String::new()),
             outcome => Ok(outcome?.text()),
         }
     }

@@ -65,9 +65,8 @@ impl Failure {
     }
 
     /// Whether the server returned this error code.
-    pub fn is(&self, code: impl Into<&'static str>) -> bool {
-        let code = code.into();
-        matches!(self, Failure::Refused(problem) if problem.code == code)
+    pub fn is(&self, code: ErrorCode) -> bool {
+        matches!(self, Failure::Refused(problem) if problem.is(code))
     }
 
     /// For a route or a parameter that older servers lack.

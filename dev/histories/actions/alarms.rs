@@ -3,8 +3,7 @@
 use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Progress, Watch};
 use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
 use chrono_flow_model::level::STAYS;
-use chrono_flow_model::notifications::health::TARGET_FAILING;
-use chrono_flow_model::{ClusterTrouble, Event, JobId, Times, UnixMs, Verdict};
+use chrono_flow_model::{ClusterTrouble, Event, JobId, Times, TroubleCode, UnixMs, Verdict};
 
 use crate::world::{TARGETS, World, job_ids};
 
@@ -25,7 +24,7 @@ pub fn cluster(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let at = world.now;
     // Many troubles of one kind share a message.
     let silent_workers = (0..world.dice.pick(&[0, 0, 1, 2, 7])).map(|number| format!("worker_silent w-{number}"));
-    let others = ["database_down".to_owned(), format!("{TARGET_FAILING} chat")];
+    let others = ["database_down".to_owned(), format!("{} chat", TroubleCode::TargetFailing.name())];
     let codes = world.dice.some_of(40, others).into_iter().chain(silent_workers);
     let troubles = Vec::from_iter(codes.map(|code| trouble(code, at)));
     if ledger.level() >= STAYS && world.dice.chance(85) {

@@ -26,7 +26,9 @@ use chrono_flow_documents::plan::{Action, Changes, Step};
 use chrono_flow_documents::rehearsal::{Rehearsal, Targets};
 use chrono_flow_documents::ties::linked_jobs;
 use chrono_flow_model::input::tree::Document;
-use chrono_flow_model::{Calendar, DeliveryState, Folder, Grant, JobId, JobSpec, Marks, Move, Permit, Rights, SkipOrder, Target, UnixMs};
+use chrono_flow_model::{
+    Calendar, DeliveryState, ErrorCode, Folder, Grant, JobId, JobSpec, Marks, Move, Permit, Rights, SkipOrder, Target, UnixMs,
+};
 
 /// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
 const LOOK_UPS_MAX: usize = 200;
@@ -67,7 +69,7 @@ fn add_jobs_by_name(api: &Api, names: &[Cow<str>], there: &mut There) -> Result<
     let read = |api: &Api, name: &Cow<str>| api.get(kind.path(name))?.read();
     many::each(api, names, read, |_, outcome| match outcome {
         Ok(job) => existing::add(there, kind, job),
-        Err(absent) if absent.is("no_such_job") => {}
+        Err(absent) if absent.is(ErrorCode::NoSuchJob) => {}
         Err(other) => result = Err(other),
     });
     result
@@ -100,7 +102,7 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
             _ => path.clone(),
         };
         let things = match api.get(whole) {
-            Err(older) if older.is("unknown_parameter") => api.get(path),
+            Err(older) if older.is(ErrorCode::UnknownParameter) => api.get(path),
             answer => answer,
         };
         let things = things?.read()?;
@@ -210,7 +212,7 @@ fn targets(api: &Api) -> Result<Option<Targets>, Failure> {
         Some((kind.name_of(&thing).to_owned(), target, DeliveryState::default()))
     };
     match list(api, kind, None, |thing| targets.push(read(thing))) {
-        Err(refused) if refused.is("forbidden") => Ok(None),
+        Err(refused) if refused.is(ErrorCode::Forbidden) => Ok(None),
         listed => listed.map(|()| targets.into_iter().collect()),
     }
 }

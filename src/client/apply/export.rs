@@ -9,8 +9,8 @@ use crate::screen::{Screen, note};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_documents::export::{Export, Exported};
 use chrono_flow_documents::kinds::HOOK;
-use chrono_flow_model::Permit;
 use chrono_flow_model::hooks::HookInfo;
+use chrono_flow_model::{ErrorCode, Permit};
 
 use super::existing::{list, rights, sees_secrets};
 
@@ -31,7 +31,7 @@ pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
             }
         };
         match list(api, kind, folder, add) {
-            Err(refused) if refused.is("forbidden") && !kind.is_in_folders => export.leave_out(kind),
+            Err(refused) if refused.is(ErrorCode::Forbidden) && !kind.is_in_folders => export.leave_out(kind),
             listed => listed?,
         }
     }

@@ -23,7 +23,7 @@ use chrono_flow_documents::kinds::CALENDAR;
 use chrono_flow_documents::plan::{Action, Step};
 use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
-use chrono_flow_model::{Code, Warning};
+use chrono_flow_model::{Code, ErrorCode, Warning};
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;
@@ -44,7 +44,7 @@ pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
             // A job that needs a request for itself has the limits of that request.
             0 | 1 => vec![one(api, steps[done], "")],
             _ => match create(api, jobs) {
-                Err(older) if older.is("method_not_allowed") => {
+                Err(older) if older.is(ErrorCode::MethodNotAllowed) => {
                     note("note: the server is older than this client, so the ids of new jobs don't follow the order of the files");
                     break;
                 }
@@ -62,7 +62,7 @@ pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
     }
     // Only this refusal is overruled: `force` would also delete a job that others depend on.
     let send = |api: &Api, step: &&Step| match one(api, step, "") {
-        Err(refusal) if is_forced && refusal.is("has_timers") => one(api, step, "?force=true"),
+        Err(refusal) if is_forced && refusal.is(ErrorCode::HasTimers) => one(api, step, "?force=true"),
         outcome => outcome,
     };
     many::each(api, &steps[done..], send, |index, outcome| hear(done + index, outcome));
@@ -103,13 +103,25 @@ fn create(api: &Api, jobs: Vec<Map<String, Value>>) -> Result<Vec<Result<u64, Fa
     }
 }
 
+/// The error that shows that an earlier attempt has deleted the object of this step.
+fn code_if_absent(step: &Step) -> Option<ErrorCode> {
+    match step.kind.key {
+        "target" => Some(ErrorCode::NoSuchTarget),
+        "folder" => Some(ErrorCode::NoSuchFolder),
+        "lock" => Some(ErrorCode::NoSuchLock),
+        "hook" => Some(ErrorCode::NoSuchHook),
+        CALENDAR => Some(ErrorCode::NoSuchCalendar),
+        _ => None,
+    }
+}
+
 fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
     let revision = format!("\"{}\"", step.there[field!(JobSummary, revision)]);
     let body = || Some(job_fields::replacing(&step.there, step.fields.clone()));
     let path = step.kind.path(&step.name) + query;
     let has_revision = step.kind.is_job() || step.kind.key == CALENDAR;
     let ask = match step.action {
-        Action::Delete if !step.kind.is_job() => return api.delete(path, &format!("no_such_{}", step.kind.key)).map(|_| 0),
+        Action::Delete if !step.kind.is_job() => return api.delete(path, code_if_absent(step)).map(|_| 0),
         Action::Delete => {
             Ask::send("DELETE", format!("/jobs/{}{query}", step.there[field!(JobSummary, id)]), None).header("if-match", revision)
         }
@@ -120,7 +132,7 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
         Action::Create | Action::Change => Ask::send("PUT", path, body()),
     };
     let answer = match api.call(&ask.idempotent()) {
-        Err(older) if older.is("unknown_parameter") => api.call(&Ask::send("PUT", step.kind.path(&step.name), body()).idempotent()),
+        Err(older) if older.is(ErrorCode::UnknownParameter) => api.call(&Ask::send("PUT", step.kind.path(&step.name), body()).idempotent()),
         answer => answer,
     }?;
     // The step is done, whatever the response contains.

@@ -12,7 +12,7 @@ use chrono_flow_documents::existing::{self, There};
 use chrono_flow_documents::kinds::{AFTER, HOOK, Kind};
 use chrono_flow_documents::plan::{Action, Changes, Step};
 use chrono_flow_model::hooks::{Hook, HookInfo};
-use chrono_flow_model::{JobId, JobSpec};
+use chrono_flow_model::{ErrorCode, JobId, JobSpec};
 
 use super::existing::{add_all, list};
 
@@ -31,7 +31,7 @@ pub fn losses(api: &Api, plan: &mut Changes, is_forced: bool) -> Result<HashMap<
         }
         // The timers of its root count too, so the job needs no queue of its own.
         match api.call(&Ask::send("POST", format!("/jobs/{job}/preview"), Some(step.named_fields().into())).repeatable()) {
-            Err(refusal) if refusal.is("has_timers") => {
+            Err(refusal) if refusal.is(ErrorCode::HasTimers) => {
                 step.effects.push("This makes the parameters of waiting timers invalid.".to_owned());
                 refusals.extend((!is_forced).then_some((job, refusal)));
             }
@@ -80,7 +80,7 @@ fn queues(api: &Api) -> Result<HashMap<JobId, TimerQueueView>, Failure> {
         Ok(())
     });
     match listed {
-        Err(older) if older.is("no_such_path") => Ok(queues),
+        Err(older) if older.is(ErrorCode::NoSuchPath) => Ok(queues),
         listed => listed.map(|_| queues),
     }
 }

@@ -73,10 +73,6 @@ impl Problem {
         Problem::new(ErrorCode::InvalidParameter, detail).with(|members| members.parameter = Some(name.to_owned()))
     }
 
-    pub fn unprocessable(code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem::with_status(StatusCode::UNPROCESSABLE_ENTITY, code, detail.into())
-    }
-
     pub fn forbidden(detail: impl Into<String>) -> Problem {
         Problem::new(ErrorCode::Forbidden, detail)
     }

@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_refusal_reads_back() {
-        let job = serde_json::json!({"name": "a", "command": "c", "parameters": {"day": {"is_required": true}}});
+        let job = serde_json::json!({"name": "a", "command": "c", "parameters": {"day": {"required": true}}});
         let spec: crate::JobSpec = serde_json::from_value(job).unwrap();
         let refusal = spec.declared().check(&Values::default()).unwrap_err();
         let read = |error: Option<&str>| ErrorDetail::parse(error).refusal(spec.declared(), &Values::default());

@@ -20,7 +20,7 @@ use chrono_flow_documents::kinds::{CALENDAR, DELETED_LINKS, HOOK, Kind, LOCK};
 use chrono_flow_documents::ties::linked_jobs;
 use chrono_flow_model::input::tree::Document;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
-use chrono_flow_model::{Job, JobSpec, Permit};
+use chrono_flow_model::{ErrorCode, Job, JobSpec, Permit};
 
 /// The import of release 2 numbered jobs with the same name. This many numbers are tried.
 const OLD_NUMBERS_MAX: usize = 200;
@@ -86,7 +86,7 @@ pub async fn add_jobs(context: &Context, documents: &[Document], there: &mut The
         if bytes > PAGE_BYTES_MAX {
             let why =
                 format!("the jobs with these names have more than {PAGE_BYTES_MAX} bytes. Split the text, or use `chrono-flow apply`");
-            return Err(Problem::unprocessable("invalid_value", why));
+            return Err(Problem::new(ErrorCode::InvalidValue, why));
         }
         existing::add(there, Kind::job(), thing);
         tokio::task::coop::consume_budget().await;

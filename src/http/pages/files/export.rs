@@ -17,7 +17,7 @@ use chrono_flow_documents::kinds::Kind;
 use chrono_flow_documents::pasted::TEXT_BYTES_MAX;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::limits::{PAGE_BYTES_MAX, PAGE_ROWS_DEFAULT};
-use chrono_flow_model::{Job, JobId};
+use chrono_flow_model::{ErrorCode, Job, JobId};
 use chrono_flow_store::JobFilter;
 use chrono_flow_ui::pages::files::export::{self, ExportPage};
 
@@ -82,7 +82,7 @@ async fn collect(context: &Arc<Context>, folder: Option<&str>, job: Option<&Job>
 fn download(name: Option<&str>, exported: Option<Exported>) -> Answer {
     let Some(Exported { text, .. }) = exported else {
         let why = format!("the export has more than {PAGE_BYTES_MAX} bytes. Export single folders, or use `chrono-flow export`");
-        return Err(Problem::unprocessable("invalid_value", why));
+        return Err(Problem::new(ErrorCode::InvalidValue, why));
     };
     let file = name.unwrap_or("chrono-flow").replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
     let mut response = reply::bytes(StatusCode::OK, "application/yaml", text);

@@ -22,8 +22,8 @@ use chrono_flow_documents::plan::Action;
 use chrono_flow_documents::preview::Preview;
 use chrono_flow_documents::rehearsal::Rehearsal;
 use chrono_flow_interface::{EngineError, JobChange};
-use chrono_flow_model::JobSpec;
 use chrono_flow_model::input::encoding::Text;
+use chrono_flow_model::{ErrorCode, JobSpec};
 use chrono_flow_platform::os::team_threads;
 use chrono_flow_ui::pages::files::import::{self, Stage};
 
@@ -77,7 +77,7 @@ fn pasted(form: &Form) -> Pasted {
 
 async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem> {
     let now = context.now_to_show();
-    let mut read = pasted.read(now).map_err(|why| Problem::unprocessable("invalid_value", why))?;
+    let mut read = pasted.read(now).map_err(|why| Problem::new(ErrorCode::InvalidValue, why))?;
     if !context.engine.catch_up().await {
         return Err(Problem::unavailable("there is no plan, because this controller has no contact with a leader. Try again soon"));
     }
