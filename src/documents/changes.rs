@@ -5,9 +5,10 @@ use serde_json::{Map, Value, json};
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_model::jobs::spec::url_without_secrets;
 use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::text::cut;
 use chrono_flow_model::{Action, Calendar, JobSpec, form};
 
-use super::fields::{cut, need_in_words};
+use super::fields::need_in_words;
 use chrono_flow_model::text::lists::some_of;
 
 /// The longest value in a plan.

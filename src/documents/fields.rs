@@ -37,8 +37,3 @@ pub fn need_in_words(need: &Need) -> String {
 pub fn after_in_words<'a>(edges: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     format!("after {}", some_of(edges.map(edge_in_words)))
 }
-
-/// The beginning of a text, with `…` if it has more.
-pub fn cut(text: &str, chars_max: usize) -> String {
-    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
-}

@@ -1,6 +1,6 @@
 //! Documents describe the wanted state: jobs and settings. The client and the pages share this code, and add the IO. Pure.
 //!
-//! - `kinds` has the kinds of objects, and `settings` the rules for those that are not jobs. `fields` shortens fields and texts.
+//! - `kinds` has the kinds of objects, and `settings` the rules for those that are not jobs. `fields` measures and describes fields.
 //! - `apply` reads the existing objects, and takes the steps of a plan. The client and the pages each implement its trait `Server`.
 //! - `existing` says what to read from the server, and `names` matches it to the documents.
 //! - `plan` makes the steps, with the `changes` of their fields. `turns` orders them. `rehearsal` finds those that the server would refuse.

@@ -13,8 +13,8 @@ use chrono_flow_model::input::words;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::text::cut;
 
-use super::fields::cut;
 use super::kinds::{AFTER, CALENDAR, HOOK, Kind, LOCK, LOCKS, NEEDS};
 
 /// The key of a kind, and a name.

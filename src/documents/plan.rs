@@ -15,11 +15,12 @@ use chrono_flow_model::input::fields::{self, Relative};
 use chrono_flow_model::input::times::{self, Lasts};
 use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, Place};
 use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::text::cut;
 use chrono_flow_model::{AccessRule, Code, Folder, Grant, JobId, JobSpec, Marks, Notify, Policy, Revision, UnixMs, Warning, form, limits};
 
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
-use super::fields::{cut, size};
+use super::fields::size;
 use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, HOOK, Kind, LOCK, LOCKS, NEEDS, NEWER_RULES, NOTIFY, POLICY, World, Wrong};
 use super::names::{Names, There, lies_in_any_form, linked_jobs};
 

@@ -6,11 +6,12 @@ use serde_json::{Map, Value, json};
 
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::jobs::in_words;
+use chrono_flow_model::text::cut;
 use chrono_flow_model::{JobId, JobSpec, Marks};
 
 use super::calendars::Calendars;
 use super::changes::{Change, differences};
-use super::fields::{MESSAGE_CHARS_MAX, cut};
+use super::fields::MESSAGE_CHARS_MAX;
 use super::import::release_2;
 use super::kinds::World;
 use super::names::There;

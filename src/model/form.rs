@@ -10,6 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value};
 
 use super::{TimeOfDay, UnixMs};
+use crate::text::cut;
 
 /// How much of a wrong value an error repeats.
 const FOUND_CHARS_MAX: usize = 60;
@@ -272,7 +273,7 @@ fn check_object(schema: &Value, object: &Map<String, Value>, path: &str, is_secr
     check_length(schema, "minProperties", "maxProperties", object.len(), path, "names")?;
     let mut bytes = 0;
     for (name, value) in object {
-        let path = join(&cut(name));
+        let path = join(&beginning(name));
         let is_name = check_text(&schema["propertyNames"], name, &path, false);
         is_name.map_err(|_| Misfit::value(&path, FOUND_NAME, allowed(&schema["propertyNames"])))?;
         check_within(&schema["additionalProperties"], value, &path, is_secret)?;
@@ -295,13 +296,13 @@ fn check_length(schema: &Value, min: &str, max: &str, length: usize, path: &str,
 /// An error for a field that is not in `known`, with the most similar known name.
 pub fn unknown(parent: &str, name: &str, known: &[&str]) -> Misfit {
     let join = |name: &str| if parent.is_empty() { name.to_owned() } else { format!("{parent}.{name}") };
-    Misfit::Unknown { path: join(&cut(name)), suggestion: nearest(name, known).map(join) }
+    Misfit::Unknown { path: join(&beginning(name)), suggestion: nearest(name, known).map(join) }
 }
 
 /// The known name that is most similar to `name`. Ignores case and separators, so `timeZone` is close to `time_zone`.
 pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let plain = |name: &str| name.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase();
-    let name = plain(&cut(name));
+    let name = plain(&beginning(name));
     // In short names, Jaro's measure does not recognize two swapped letters.
     let is_slip = |known: &str| name.len() > 2 && strsim::osa_distance(&name, known) == 1;
     let is_plural = |known: &str| known.strip_suffix('y').is_some_and(|stem| name.ends_with(&format!("{stem}ies")));
@@ -386,12 +387,11 @@ pub fn shown(value: &Value) -> String {
         Value::Null | Value::Array(_) | Value::Object(_) => kind(value).to_owned(),
         Value::Bool(_) => format!("`{value}`"),
         Value::Number(_) => format!("the number `{value}`"),
-        Value::String(text) if text.chars().count() > FOUND_CHARS_MAX => format!("the text `{}…`", cut(text)),
-        Value::String(text) => format!("the text `{text}`"),
+        Value::String(text) => format!("the text `{}`", cut(text, FOUND_CHARS_MAX)),
     }
 }
 
-fn cut(text: &str) -> String {
+fn beginning(text: &str) -> String {
     text.chars().take(FOUND_CHARS_MAX).collect()
 }
 

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::UnixMs;
 use super::codes::troubles::{Audience, TroubleCode};
 use super::limits::DAY_MS;
+use crate::text::lists::first_of;
+use crate::text::sentence;
 
 /// For people, more troubles with one code become one.
 pub const SINGLES_MAX: usize = 5;
@@ -87,16 +89,9 @@ pub fn trouble(code: TroubleCode, summary: &str) -> Trouble {
     }
 }
 
-fn sentence(text: &str) -> String {
-    let mut letters = text.trim_end_matches('.').chars();
-    let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
-    format!("{first}{}.", letters.as_str())
-}
-
 /// The first names, and the number of the others.
 pub fn some_names(names: &[impl AsRef<str>]) -> String {
-    let first = Vec::from_iter(names.iter().take(NAMED_MAX).map(AsRef::as_ref)).join(", ");
-    if names.len() > NAMED_MAX { format!("{first} and {} more", names.len() - NAMED_MAX) } else { first }
+    first_of(names.iter().map(AsRef::as_ref), NAMED_MAX)
 }
 
 /// The sentence for a group: that of its first member, and the names of the others.

@@ -6,6 +6,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use chrono_flow_model::Warning;
 use chrono_flow_model::codes::troubles::Page;
+use chrono_flow_model::text::lists::first_of_total;
 use chrono_flow_model::text::shell::quoted;
 use chrono_flow_model::{Cause, Fates, JobSpec, Run, RunState, Trouble, TroubleCode, Values, Verdict};
 
@@ -186,8 +187,8 @@ pub fn lock_link(name: &str) -> String {
 
 /// Such as `a, b, c, d, e, f and 3 more`.
 pub fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
-    let more = names.len().saturating_sub(NAMES_LISTED);
-    names.take(NAMES_LISTED).collect::<Vec<_>>().join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
+    let total = names.len();
+    first_of_total(names, NAMES_LISTED, total)
 }
 
 /// A button for an action on jobs or runs. Afterwards, the browser returns to this page.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::limits::ENV_BYTES_MAX;
+use chrono_flow_model::text::lists::first_of_total;
 
 /// The new value of a secret.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -39,10 +40,6 @@ impl SecretInfo {
     pub fn users_in_words(&self) -> String {
         const NAMED_MAX: usize = 5;
         let all = self.jobs.iter().cloned().chain(self.targets.iter().map(|name| format!("target {name}")));
-        let named = Vec::from_iter(all.take(NAMED_MAX)).join(", ");
-        match (self.job_count + self.targets.len()).saturating_sub(NAMED_MAX) {
-            0 => named,
-            more => format!("{named} and {more} more"),
-        }
+        first_of_total(all, NAMED_MAX, self.job_count + self.targets.len())
     }
 }

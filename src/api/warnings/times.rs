@@ -1,8 +1,8 @@
 //! The likely mistakes in the times of a job.
 
 use chrono_flow_model::limits::DAY_MS;
-use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, LocalClock};
+use chrono_flow_model::text::capital;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{CatchUp, Code, Date, Job, JobSpec, Overlap, UnixMs, Warning};
 

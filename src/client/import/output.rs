@@ -6,8 +6,9 @@ use crate::apply::Screenful;
 use crate::cli::Format;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
-use chrono_flow_documents::fields::{MESSAGE_CHARS_MAX, cut};
+use chrono_flow_documents::fields::MESSAGE_CHARS_MAX;
 use chrono_flow_documents::import::{Import, Output, Syntax, WARNINGS_MAX, convert_and_save};
+use chrono_flow_model::text::cut;
 use chrono_flow_platform::os::files::name_of;
 
 use super::templates;

@@ -17,9 +17,9 @@ use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::warnings::{self, Around, settings};
 use chrono_flow_model::hooks::Hook;
 use chrono_flow_model::input::tree::{Document, Documents, Place};
-use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{Calendar, Code, Folder, Job, JobId, JobSpec, Marks, Target, UnixMs, Warning};
 
 const IS_ENABLED: &str = field!(JobSpec, is_enabled);

@@ -11,6 +11,7 @@ use lettre::{Address, Message};
 use url::Host;
 
 use chrono_flow_model::Target;
+use chrono_flow_model::text::lists::first_of;
 
 use super::Mailer;
 use super::attempt::{Blame, Delivered, Progress, Setback};
@@ -40,8 +41,7 @@ impl Mailer {
         let missed = transact(&mut session, &from, target, letter, progress).await;
         session.quit().await;
         let Missed { reasons, is_pending } = missed?;
-        let more = if reasons.len() > NAMED_MAX { format!(" and {} more", reasons.len() - NAMED_MAX) } else { String::new() };
-        let why = format!("the mail does not reach {}{more}", reasons[..reasons.len().min(NAMED_MAX)].join(", "));
+        let why = format!("the mail does not reach {}", first_of(&reasons, NAMED_MAX));
         match (reasons.is_empty(), progress.served.is_empty()) {
             (true, _) => Ok(Delivered::Fully),
             (false, false) => Ok(Delivered::Partly { why, is_pending }),

@@ -5,6 +5,7 @@ use serde::Serialize;
 use chrono_flow_engine::query::occurrences::deadlines;
 use chrono_flow_ledger::{Detail, Ledger, Remark, TimerCount};
 use chrono_flow_model::schedule::{Due, LocalClock};
+use chrono_flow_model::text::cut;
 use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, UnixMs};
 
 /// The text has this many characters of each parameter, and of the description. Webhooks get all.
@@ -167,8 +168,4 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
 fn quoted(value: &str) -> String {
     let escaped = |c: char| if c.is_control() || c == '"' { c.escape_default().to_string() } else { c.to_string() };
     format!("\"{}\"", String::from_iter(cut(value, VALUE_CHARS_MAX).chars().map(escaped)))
-}
-
-fn cut(text: &str, chars_max: usize) -> String {
-    text.char_indices().nth(chars_max).map_or(text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }

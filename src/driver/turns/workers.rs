@@ -8,6 +8,7 @@ use chrono_flow_engine::clock::Reading;
 use chrono_flow_ledger::{Effect, Ledger, OpenRun, Session};
 use chrono_flow_model::level::{CALENDARS, level_max};
 use chrono_flow_model::settings::DRAINED;
+use chrono_flow_model::text::lists::first_of;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{Overlap, SessionId};
 
@@ -133,10 +134,7 @@ fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
             blocked.insert(format!("{:?}", job.name));
         }
     }
-    let list = |names: Vec<String>| match names.len() {
-        count if count > NAMED_MAX => format!("{} and {} more", names[..NAMED_MAX].join(", "), count - NAMED_MAX),
-        _ => names.join(", "),
-    };
+    let list = |names: Vec<String>| first_of(names, NAMED_MAX);
     if held.is_empty() {
         return None;
     }

@@ -11,6 +11,7 @@ use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
 use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::schedule::{Agenda, Entry};
+use chrono_flow_model::text::capital;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{CalendarRevision, Date, Job, Reason, Run, RunState, UnixMs};
 
@@ -103,7 +104,7 @@ impl Facts {
 /// Puts a move before the answer, and a backfill after it.
 pub fn explain_days(facts: &Facts, explanation: &mut Explanation) {
     if let Some(moved) = &facts.days.moved {
-        let cause = ending::capital(&moved.cause);
+        let cause = capital(&moved.cause);
         explanation.answer = if moved.to == facts.at { format!("{cause}. {}", explanation.answer) } else { format!("{cause}.") };
         explanation.evidence.push(format!("Its time by the schedule is {}, and by the calendar {}.", moved.from, moved.to));
     }

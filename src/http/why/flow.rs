@@ -2,16 +2,14 @@
 
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::runs::flow::{Flow, Part, Step};
+use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{JobId, JobSpec, On, Reason, Run, RunState, Stage};
 
 use super::facts::Facts;
 
-/// A sentence names this many steps or parts.
-const NAMED_MAX: usize = 5;
-
 /// The parents of a step, with the ends that it waits for.
 pub fn parents(spec: &JobSpec) -> String {
-    listed(spec.after.iter().map(|edge| match edge.on {
+    some_of(spec.after.iter().map(|edge| match edge.on {
         On::Success => format!("`{}`", edge.job),
         on => format!("`{}` (`on: {}`)", edge.job, on.name()),
     }))
@@ -30,7 +28,7 @@ pub fn explain_member(explanation: &mut Explanation, run: &Run, flow: &Flow) {
             let state = step.state.filter(|state| state.is_final() && *state != RunState::Succeeded && !is_unclear(*state))?;
             Some(format!("{} {}", name(step), state.in_the_past()))
         });
-        let bad = Some(listed(bad)).filter(|bad| !bad.is_empty()).map_or(String::new(), |bad| format!(": {bad}"));
+        let bad = Some(some_of(bad)).filter(|bad| !bad.is_empty()).map_or(String::new(), |bad| format!(": {bad}"));
         explanation.evidence.push(format!("Its flow has {} steps, and the state `{}`{bad}.", flow.steps.len(), flow.state.name()));
         let others = flow.steps.iter().filter_map(|step| step.run.as_ref()).filter(|other| other.job_id != run.job_id);
         let mut failed = others.filter(|other| other.state.is_failure() && other.started_at.is_some() && !other.has_parts());
@@ -48,7 +46,7 @@ fn explain_parts(explanation: &mut Explanation, parts: &[Part]) {
     for kind @ (words, advice) in kinds {
         let alike = || parts.iter().enumerate().filter(|(_, part)| kind_of(part) == kind);
         let names = alike().map(|(number, part)| part.worker_id.as_ref().map_or(number.to_string(), |it| format!("{number} on {it}")));
-        explanation.evidence.push(format!("Parts that {words} ({} of {}): {}.", alike().count(), parts.len(), listed(names)));
+        explanation.evidence.push(format!("Parts that {words} ({} of {}): {}.", alike().count(), parts.len(), some_of(names)));
         explanation.advice.extend(advice.map(str::to_owned));
     }
     let failed = parts.iter().find(|part| part.state.is_some_and(RunState::is_failure)).and_then(|part| part.run_id);
@@ -96,7 +94,7 @@ pub fn explain_open_flow(facts: &Facts, explanation: &mut Explanation) -> Option
             let who = if has_hidden { ", ask somebody with the role `operator` on all its steps to run" } else { "" };
             explanation.advice.push(format!("If that flow hangs{who}: `chrono-flow run cancel {} --flow`.", root.id));
             let open = flow.steps.iter().filter(|step| step.state.is_some_and(|state| !state.is_final()));
-            format!("That flow waits for {}.", listed(open.map(name)))
+            format!("That flow waits for {}.", some_of(open.map(name)))
         }
     });
     explanation.advice.push(show(root));
@@ -117,7 +115,7 @@ pub fn explain_absent_step(facts: &Facts, explanation: &mut Explanation, job: Jo
                 step.after.iter().any(|edge| edge.step == *number) || Stage::of(&other.after) < Stage::of(&step.after)
             };
             let open = flow.steps.iter().zip(0..).filter(is_awaited).map(|(other, _)| other).filter(is_open);
-            format!("Its turn has not come: it waits for {}.", listed(open.map(name)))
+            format!("Its turn has not come: it waits for {}.", some_of(open.map(name)))
         }
         (None, _) if facts.at > facts.now => format!("It will run only if its root `{root}` runs at that time."),
         (None, _) => format!("It did not run, because its root `{root}` has no run for that time."),
@@ -142,7 +140,7 @@ pub fn explain_absent_step(facts: &Facts, explanation: &mut Explanation, job: Jo
 /// Names the jobs in `after` and `needs` that no longer exist.
 pub fn explain_deleted_links(explanation: &mut Explanation, names: &[String]) {
     if !names.is_empty() {
-        let names = listed(names.iter().map(|name| format!("`{name}`")));
+        let names = some_of(names.iter().map(|name| format!("`{name}`")));
         explanation.evidence.push(format!("It depends on jobs that are now deleted: {names}."));
         explanation.advice.push("Remove them from `after` and `needs`. Or create them again, and then save this job again.".to_owned());
     }
@@ -158,12 +156,4 @@ fn show(run: &Run) -> String {
 
 fn name(step: &Step) -> String {
     step.job_name.as_ref().map_or("another job".to_owned(), |name| format!("`{name}`"))
-}
-
-fn listed(mut names: impl Iterator<Item = String>) -> String {
-    let first = names.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-    match names.count() {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
 }

@@ -2,6 +2,7 @@
 //!
 //! The object of such a record is `bank // paused until 2027-01-04T08:00:00Z: it is closed`, or `bank // not paused`.
 
+use crate::text::cut;
 use crate::{AuditRecord, Pause};
 
 /// The action of the records.
@@ -25,10 +26,7 @@ pub enum FolderState {
 pub fn object(path: &str, pause: Option<&Pause>) -> String {
     let Some(pause) = pause else { return format!("{path}{SEPARATOR}{NOT_PAUSED}") };
     let until = pause.until.map(|until| format!(" until {until}")).unwrap_or_default();
-    let reason = pause.reason.as_deref().map(|reason| match reason.char_indices().nth(REASON_CHARS_MAX) {
-        Some((end, _)) => format!(": {}…", &reason[..end]),
-        None => format!(": {reason}"),
-    });
+    let reason = pause.reason.as_deref().map(|reason| format!(": {}", cut(reason, REASON_CHARS_MAX)));
     format!("{path}{SEPARATOR}paused{until}{}", reason.unwrap_or_default())
 }
 

@@ -1,5 +1,6 @@
 //! The one wording of how a run ended: as a sentence, or as a note beside its state. Pure.
 
+use crate::text::capital;
 use crate::{Cause, ErrorDetail, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
 
 pub fn sentence(run: &Run) -> String {
@@ -161,12 +162,6 @@ pub fn is_missed(run: &Run) -> bool {
 /// Whether a run was missed because it was decided too late. If no worker was free in time, the reason of the run says so.
 pub fn is_of_outage(run: &Run) -> bool {
     run.reason == Some(Reason::Missed) && run.error.is_none()
-}
-
-/// Makes a clause the beginning of a sentence.
-pub fn capital(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }
 
 /// An amount of memory, such as `7.5 MiB` or `1.25 GiB`.

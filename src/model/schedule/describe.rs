@@ -1,6 +1,7 @@
 //! Describes schedules in plain English, such as "Weekdays at 08:00, Berlin time".
 
 use crate::WhenClosed;
+use crate::text::capital;
 
 use super::ScheduleError;
 use super::canonical::Fields;
@@ -64,11 +65,6 @@ pub fn days_in_words(calendar: Option<&str>, when_closed: WhenClosed, business_d
         (Some(name), WhenClosed::Next) => format!(", or on the next working day if the calendar `{name}` is closed"),
         (Some(name), WhenClosed::Previous) => format!(", or on the previous working day if the calendar `{name}` is closed"),
     }
-}
-
-fn capital(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }
 
 fn values(mask: u64) -> Vec<u32> {

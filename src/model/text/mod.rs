@@ -1,4 +1,4 @@
-//! Makes text from other sources safe to display.
+//! Prepares text for messages: cuts it, gives it a capital, and makes text from other sources safe to display.
 //!
 //! - `alike` compares and searches text as people read it. `lists` joins names. `shell` quotes text for a shell.
 
@@ -31,6 +31,28 @@ const FORMAT: &[(char, char)] = &[
     ('\u{1d173}', '\u{1d17a}'),
     ('\u{e0001}', '\u{e007f}'),
 ];
+
+/// The first `chars_max` characters of a text, with `…` if it has more.
+pub fn cut(text: &str, chars_max: usize) -> String {
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Makes a clause the beginning of a sentence.
+pub fn capital(text: &str) -> String {
+    let mut chars = text.chars();
+    match chars.next() {
+        Some(first) => first.to_uppercase().chain(chars).collect(),
+        None => String::new(),
+    }
+}
+
+/// Makes a sentence of a message: with a capital, and with exactly one full stop at its end.
+pub fn sentence(text: &str) -> String {
+    capital(text.trim_end_matches('.')) + "."
+}
 
 /// Whether a character can control a terminal, break a line, or make text look different. A tab is allowed.
 pub fn is_deceptive(c: char) -> bool {
@@ -120,6 +142,20 @@ fn escaped(document: &str, escape: impl Fn(char) -> String) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_text_is_cut_by_characters_and_only_if_it_is_too_long() {
+        assert_eq!(cut("äöü", 3), "äöü");
+        assert_eq!(cut("äöü", 2), "äö…");
+        assert_eq!(cut("", 0), "");
+    }
+
+    #[test]
+    fn a_sentence_has_a_capital_and_one_full_stop() {
+        assert_eq!(capital(""), "");
+        assert_eq!(sentence("élan is `low`"), "Élan is `low`.");
+        assert_eq!(sentence("it waits..."), "It waits.");
+    }
 
     #[test]
     fn terminal_codes_are_removed_and_hide_no_text() {

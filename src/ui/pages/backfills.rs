@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use crate::time::Clock;
 use crate::widgets::{button, icon, mark, name, number, prose};
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{Backfill, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
 
 /// The values of `only` with their words, in the order of [`Only`].
@@ -61,7 +62,7 @@ fn row(it: &Backfill, clock: &Clock) -> Markup {
             }
             div {
                 p {
-                    (mark(state, &(state[..1].to_uppercase() + &state[1..]))) " · "
+                    (mark(state, &capital(state))) " · "
                     a href=(runs_link(it.id)) { (number(it.succeeded as i64)) " of " (number(it.total as i64)) " done" }
                     @if it.failed > 0 { ", " (number(it.failed as i64)) " without success" }
                 }

@@ -7,7 +7,8 @@ use crate::widgets::{icon, key, mark, number, parameters, prose};
 use chrono_flow_api::grid::folds;
 use chrono_flow_model::fates::step_of;
 use chrono_flow_model::occurrences::occurrence::redone_warning;
-use chrono_flow_model::runs::ending::{capital, note, span};
+use chrono_flow_model::runs::ending::{note, span};
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{Cause, Concern, Fates, Occurrence, OccurrenceResult, Run, RunState, Verdict};
 
 pub const ROWS_MAX: usize = 20;

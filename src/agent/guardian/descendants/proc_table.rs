@@ -7,6 +7,8 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 
+use chrono_flow_model::text::lists::first_of_total;
+
 /// Linux keeps this much of the name of a process.
 const NAME_BYTES_MAX: usize = 15;
 /// How many processes a message names.
@@ -50,11 +52,7 @@ impl fmt::Display for Named {
 
 /// Names the first processes, and counts the others.
 pub(crate) fn names(processes: &[Process]) -> String {
-    let named: Vec<String> = processes.iter().take(NAMED_MAX).map(|process| process.named().to_string()).collect();
-    match processes.len() - named.len() {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
+    first_of_total(processes.iter().map(Process::named), NAMED_MAX, processes.len())
 }
 
 /// The process with this id, even if it is a zombie. None if it does not exist or can't be read.

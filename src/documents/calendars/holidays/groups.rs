@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fields::cut;
 use chrono_flow_model::input::dates;
 use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::text::cut;
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::text::shell::flag;
 use chrono_flow_model::{Code, Date, Warning};

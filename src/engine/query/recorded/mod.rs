@@ -7,6 +7,7 @@ pub mod open_runs;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::settings::named::{Settings, in_words};
 use chrono_flow_model::settings::{Backup, UNREADABLE_JOBS, backup_of};
+use chrono_flow_model::text::lists::first_of;
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Trouble, TroubleCode, UnixMs, WorkerInfo};
 
@@ -60,9 +61,5 @@ pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, 
 
 /// None if there are no names.
 pub fn listed(names: &[String]) -> Option<String> {
-    match names.len() {
-        0 => None,
-        1..=NAMED_MAX => Some(names.join(", ")),
-        all => Some(format!("{} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX)),
-    }
+    if names.is_empty() { None } else { Some(first_of(names, NAMED_MAX)) }
 }

@@ -6,6 +6,7 @@ use regex_lite::{Regex, RegexBuilder};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::text::lists::first_of_total;
 use crate::{budget, form, limits};
 
 /// The size of a compiled pattern. The time of a match is at most proportional to it, and to the length of the value.
@@ -69,11 +70,8 @@ impl ParameterRule {
     /// The allowed values in words.
     pub fn allowed(&self) -> String {
         if !self.choices.is_empty() {
-            let first = Vec::from_iter(self.choices.iter().take(CHOICES_SHOWN).map(|choice| format!("`{choice}`"))).join(", ");
-            return match self.choices.len().saturating_sub(CHOICES_SHOWN) {
-                0 => first,
-                more => format!("{first} and {more} more"),
-            };
+            let choices = self.choices.iter().map(|choice| format!("`{choice}`"));
+            return first_of_total(choices, CHOICES_SHOWN, self.choices.len());
         }
         let kind = match self.kind {
             ParameterType::Text if self.pattern.is_some() => "text",

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use crate::time::Clock;
 use crate::widgets::{mark, plural, query_value};
 use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::text::sentence;
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{TroubleCode, WorkerInfo, WorkerState};
 
@@ -98,10 +99,4 @@ fn note(worker: &WorkerInfo, clock: &Clock) -> Markup {
             }
         }
     }
-}
-
-/// Makes a sentence of a message.
-fn sentence(text: &str) -> String {
-    let mut letters = text.trim_end_matches('.').chars();
-    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).chain(['.']).collect()
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::time::Clock;
 use crate::widgets::{icon, plural, prose};
 use chrono_flow_model::form;
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 
 use super::content::field::{Field, TARGETS, Widget, lies_in};
 use super::content::fill::text_of;

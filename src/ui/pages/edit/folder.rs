@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::time::Clock;
 use crate::widgets::{prose, query_value};
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{JobSpec, Notify};
 
 use super::content::field::{Field, TARGETS, fields_of, lies_in};

@@ -10,7 +10,7 @@ use crate::time::Clock;
 use crate::widgets::{plural, prose};
 use chrono_flow_api::views::jobs::plan::Plan;
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 
 use super::content::field::lies_in;
 use super::content::mistake::sentence;

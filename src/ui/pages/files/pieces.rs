@@ -3,12 +3,12 @@
 use maud::{Markup, html};
 
 use crate::widgets::{icon, prose, query_value};
+use chrono_flow_model::text::capital;
 
 /// A message of the command line as a sentence.
 pub fn sentence(text: &str) -> Markup {
-    let mut chars = text.chars();
-    let first: String = chars.next().into_iter().flat_map(char::to_uppercase).collect();
-    prose(&format!("{first}{}{}", chars.as_str(), if text.ends_with(['.', '?', '…']) { "" } else { "." }))
+    let full_stop = if text.ends_with(['.', '?', '…']) { "" } else { "." };
+    prose(&(capital(text) + full_stop))
 }
 
 pub fn warning(content: &Markup) -> Markup {

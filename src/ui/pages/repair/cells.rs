@@ -9,7 +9,7 @@ use crate::time::Clock;
 use crate::widgets::{icon, listed, mark, plural, prose};
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_model::occurrences::occurrence::{MAY_BE_REPAIRED, redone_warning};
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{Job, JobFlow, JobId, JobStep, Occurrence, On, Overlap, RunId, Verdict};
 
 #[derive(Clone, Copy, PartialEq)]

@@ -2,7 +2,7 @@
 
 use crate::time::Clock;
 use chrono_flow_model::input::numbers::Unit;
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 use chrono_flow_model::{Misfit, UnixMs, form};
 
 use super::field::{Field, Widget};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use chrono_flow_model::form;
-use chrono_flow_model::runs::ending::capital;
+use chrono_flow_model::text::capital;
 
 use super::field::{Field, Widget};
 use super::fill::text_of;
