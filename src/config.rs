@@ -13,6 +13,7 @@ use chrono_flow_http as http;
 use chrono_flow_http::oidc;
 use chrono_flow_model::form::is_private_url;
 use chrono_flow_model::schedule::Schedule;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{NodeId, UnixMs, WorkerId, limits};
 use chrono_flow_rpc::auth::credentials::CredentialFiles;
 use chrono_flow_store::postgres::PostgresConfig;
@@ -267,8 +268,8 @@ impl Execution {
             slots: self.slots,
             guardian_exe: "/proc/self/exe".into(),
             secrets_dir: self.secrets_dir.clone(),
-            drain_ms: self.drain_s * 1000,
-            keep_runs_ms: self.keep_runs_s * 1000,
+            drain_ms: self.drain_s * SECOND_MS as u64,
+            keep_runs_ms: self.keep_runs_s * SECOND_MS as u64,
             spool_bytes_max: SPOOL_BYTES_MAX_DEFAULT,
         }
     }

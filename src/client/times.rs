@@ -5,10 +5,11 @@ use jiff::tz::TimeZone;
 
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::input::times::{self, Toward};
+use chrono_flow_model::time::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
 
 use super::failure::Failure;
 
-const UNITS: &[(&str, i64)] = &[("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000)];
+const UNITS: &[(&str, i64)] = &[("d", DAY_MS), ("h", HOUR_MS), ("min", MINUTE_MS), ("s", SECOND_MS)];
 
 /// `in 5 s`, `3 min ago`, `now`.
 pub fn distance(at: UnixMs, now: UnixMs) -> String {
@@ -23,16 +24,16 @@ pub fn distance(at: UnixMs, now: UnixMs) -> String {
 /// Formats a duration, such as `1.250 s` or `2 min 5 s`.
 pub fn span(ms: i64) -> String {
     match ms.max(0) {
-        ms @ 0..60_000 => format!("{}.{:03} s", ms / 1_000, ms % 1_000),
-        ms @ 60_000..3_600_000 => format!("{} min {} s", ms / 60_000, ms / 1_000 % 60),
-        ms => format!("{} h {} min", ms / 3_600_000, ms / 60_000 % 60),
+        ms @ 0..MINUTE_MS => format!("{}.{:03} s", ms / SECOND_MS, ms % SECOND_MS),
+        ms @ MINUTE_MS..HOUR_MS => format!("{} min {} s", ms / MINUTE_MS, ms / SECOND_MS % 60),
+        ms => format!("{} h {} min", ms / HOUR_MS, ms / MINUTE_MS % 60),
     }
 }
 
 /// The time since an instant in whole seconds or minutes, such as `12 s` or `2 min 5 s`.
 pub fn age(at: UnixMs, now: UnixMs) -> String {
     match now.since(at).max(0) {
-        ms @ 0..60_000 => format!("{} s", ms / 1_000),
+        ms @ 0..MINUTE_MS => format!("{} s", ms / SECOND_MS),
         ms => span(ms),
     }
 }

@@ -20,6 +20,7 @@ use chrono_flow_model::jobs::{rules, spec};
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
 use chrono_flow_model::settings::{Document, of_users};
+use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{
     AccessRule, Announcements, Calendar, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Marks, Misfit, Notify,
     Policy, Target, TargetKind, UnixMs, form,
@@ -447,7 +448,7 @@ fn runs_of_job(whole: &Value, there: &Value, now: UnixMs, calendars: &Calendars,
 /// The time in this zone in a short form, such as `Mon 2026-12-21 06:00`. Has seconds only if they are not 0.
 fn short(at: UnixMs, zone: &str) -> String {
     let local = Timestamp::from_millisecond(at.0).and_then(|at| at.in_tz(zone));
-    let form = if at.0 % 60_000 == 0 { "%a %Y-%m-%d %H:%M" } else { "%a %Y-%m-%d %H:%M:%S" };
+    let form = if at.0 % MINUTE_MS == 0 { "%a %Y-%m-%d %H:%M" } else { "%a %Y-%m-%d %H:%M:%S" };
     local.map_or_else(|_| at.to_string(), |local| local.strftime(form).to_string())
 }
 

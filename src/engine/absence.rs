@@ -12,14 +12,14 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use chrono_flow_ledger::{Command, Ledger, Request, Session};
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::ABSENCE;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{DAY_MS, HOUR_MS};
 use chrono_flow_model::worker::{Absence, Stay, selects};
 use chrono_flow_model::{JobSpec, SessionId, UnixMs, WorkerId};
 
 /// Long enough for a reboot.
-const STOPPED_MS_MAX: i64 = 3_600_000;
+const STOPPED_MS_MAX: i64 = HOUR_MS;
 /// A worker that was given up is remembered until a monthly job has run without it.
 const GIVEN_UP_KEPT_MS: i64 = 35 * DAY_MS;
 /// Maximum number of notes to delete in one entry.

@@ -16,6 +16,7 @@ use std::collections::{HashSet, VecDeque};
 use foldhash::HashMap;
 
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{DAY_MS, SECOND_MS};
 use chrono_flow_model::{NodeId, SessionId, UnixMs};
 
 /// Only the newest samples of each source count.
@@ -24,7 +25,7 @@ const SAMPLE_AGE_MS_MAX: i64 = 10_000;
 /// With many workers, old samples are dropped less often: a millisecond later for this many.
 const SWEPT_PER_MS: i64 = 10;
 /// Larger offsets are cut to 100 years, so that calculations can't overflow.
-const OFFSET_MS_MAX: i64 = 100 * 366 * 86_400_000;
+const OFFSET_MS_MAX: i64 = 100 * 366 * DAY_MS;
 /// How long a bad clock must stay within half the limit to be good again.
 const REGAIN_MS: i64 = 10_000;
 /// How long the clock must run steadily after a jump.
@@ -322,7 +323,7 @@ impl ClockJudge {
         if let ClockState::Outvoted { well_since_boot_ms: Some(_) } = self.state {
             return Some(format!(
                 "the clock of this controller was wrong. It counts again after {} s of the right time",
-                REGAIN_MS / 1_000
+                REGAIN_MS / SECOND_MS
             ));
         }
         if self.is_outvoted() {

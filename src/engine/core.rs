@@ -13,6 +13,7 @@ use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::level::TIMERS;
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
 
 use super::fires::NextFires;
@@ -348,7 +349,7 @@ impl Core {
             // Behind the runs of other folders, a late run gets its turn at a full worker (PROTOCOL L3).
             let gets_turn = !self.waiting_folders.is_empty() && !self.waiting_folders.contains(top_of(&job.spec.name));
             for run in runs.iter().filter(|run| !ledger.is_held_by_pause(run, now)) {
-                let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000 && !ledger.is_of_timer(run.id);
+                let is_late = now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s) && !ledger.is_of_timer(run.id);
                 if missed.contains(&run.id) && may_come {
                     continue;
                 } else if missed.contains(&run.id) {
@@ -397,7 +398,7 @@ impl Core {
             // A run that was assigned late is caught up on purpose, so it has no deadline.
             let has_deadline =
                 if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
-            let is_late = has_deadline && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
+            let is_late = has_deadline && now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s);
             let is_movable = !self.moved.contains_key(&id) && ledger.only_worker(run).is_none();
             if is_late || is_movable && index.take_room(fleet, &job.spec, level, &mut room) {
                 self.moved.insert(id, now);
@@ -529,14 +530,14 @@ fn name_holders(ledger: &Ledger, reader: JobId, jobs: &[JobId]) -> Option<String
 
 /// Runs of one job that have waited too long for a worker, and must not start late.
 fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
-    let deadline = now - i64::from(job.spec.start_deadline_s) * 1000;
+    let deadline = now - secs_to_ms(job.spec.start_deadline_s);
     let late: Vec<&OpenRun> = runs.iter().filter(|run| run.trigger == Trigger::Schedule && run.start_at < deadline).copied().collect();
     let mut missed = policy::missed_for_want_of_a_worker(ledger, job, &late, now);
     missed.extend(runs.iter().filter(|run| {
         let patience_ms = match run.trigger {
             Trigger::Schedule => i64::MAX,
             Trigger::Manual => MANUAL_WAIT_MS,
-            _ => i64::from(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)) * 1000,
+            _ => secs_to_ms(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)),
         };
         now.since(run.start_at) > patience_ms && !ledger.is_of_timer(run.id)
     }));

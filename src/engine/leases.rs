@@ -20,6 +20,7 @@ use chrono_flow_model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEAS
 use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{DAY_MS, HOUR_MS, secs_to_ms};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Outcome, Reason, RunState, SessionId, UnixMs};
 
@@ -42,9 +43,9 @@ const SKEWS: i64 = 3;
 /// How long a guardian may need to kill a run after the lease and the grace.
 const KILL_MS_MAX: i64 = 2_000;
 /// How long a closed session is kept if no run refers to it, and if its worker is not permanent.
-const ENDED_KEPT_MS: i64 = 24 * 3600 * 1000;
+const ENDED_KEPT_MS: i64 = DAY_MS;
 /// A new leader keeps all sessions for this long. The cluster may have been off, so their workers could not return.
-const RETURN_MS: i64 = 3_600_000;
+const RETURN_MS: i64 = HOUR_MS;
 /// How often to check for silent workers.
 const LOOK_EVERY_MS: i64 = 250;
 /// Maximum number of lost runs to close in one entry.
@@ -236,7 +237,7 @@ impl Leases {
         let session = ledger.any_session(assigned.session)?;
         let keep_ms: u32 = ledger.value(KEEPS_RUNS, &session.data_dir.to_string())?;
         let over_boot_ms = self.sessions.get(&session.id).and_then(|lease| lease.over_boot_ms).unwrap_or(boot_ms + lease_ms());
-        let kill_grace_ms = i64::from(assigned.job.unpack().spec.kill_grace_s) * 1000;
+        let kill_grace_ms = secs_to_ms(assigned.job.unpack().spec.kill_grace_s);
         let left_ms = over_boot_ms + drifted(i64::from(keep_ms) + kill_grace_ms + KILL_MS_MAX) - boot_ms;
         (left_ms > 0 && !mutation::is(Mutation::GivesUpKeptRun)).then_some(left_ms)
     }
@@ -247,7 +248,7 @@ impl Leases {
         let session = ledger.any_session(assigned.session)?;
         let (ended_at, lease, spec) = (session.ended_at?, self.sessions.get(&session.id)?, assigned.job.unpack().spec);
         let error = if assigned.dies_with_lease {
-            let kill_grace_ms = i64::from(spec.kill_grace_s) * 1000;
+            let kill_grace_ms = secs_to_ms(spec.kill_grace_s);
             // The session was closed when this node applied its end, regardless of the leader.
             let is_dead = now.boot_ms - lease.over_boot_ms? >= drifted(kill_grace_ms + KILL_MS_MAX);
             (is_dead || mutation::is(Mutation::RetriesAtOnce)).then(|| "its worker has lost the connection, and has stopped it".to_owned())
@@ -255,7 +256,7 @@ impl Leases {
             // A clock that was ahead must not make the wait longer.
             let ended_at = if ended_at > now.wall { now.wall - (now.boot_ms - lease.over_boot_ms?) } else { ended_at };
             let silent_since = ended_at - lease_ms();
-            let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;
+            let is_given_up = now.wall.since(silent_since) >= secs_to_ms(spec.lost_after_s);
             (is_given_up && self.kept_ms(ledger, run, now.boot_ms).is_none()).then(|| {
                 format!("its worker has been silent for {} s or more. The command may have finished, or still run", spec.lost_after_s)
             })

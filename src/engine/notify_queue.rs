@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::clock::Reading;
 use chrono_flow_ledger::{About, Ledger, Message};
 use chrono_flow_model::jobs::folder::top_of;
+use chrono_flow_model::time::{DAY_MS, HOUR_MS};
 use chrono_flow_model::{Event, JobId};
 
 /// How long messages about a folder are collected into one. The second limit applies shortly after an earlier message about the same
@@ -26,8 +27,8 @@ const BACKLOG_STEP: usize = 20;
 const REST_MS_MIN: i64 = 1_000;
 const REST_MS_MAX: i64 = 300_000;
 /// When a message is dropped. Its timestamp may come from a wrong clock, so this leader must also have tried for a while.
-pub const GIVE_UP_MS: i64 = 86_400_000;
-const TRIED_MS_MIN: i64 = 3_600_000;
+pub const GIVE_UP_MS: i64 = DAY_MS;
+const TRIED_MS_MIN: i64 = HOUR_MS;
 
 #[derive(Default)]
 pub struct NotifyQueue {

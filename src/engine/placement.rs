@@ -11,13 +11,14 @@ use chrono_flow_model::containers::Backend;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::level::{FLOWS, TIMERS, level_max};
 use chrono_flow_model::rights::invitation;
+use chrono_flow_model::time::{MINUTE_MS, SECOND_MS};
 use chrono_flow_model::worker::{label_of, selector_text, selects};
 use chrono_flow_model::{
     Code, Container, Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, Warning, WorkerId, WorkerLimits, has_labels,
 };
 
 /// The longest wait of a manual run for a worker.
-pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
+pub const MANUAL_WAIT_MS: i64 = 10 * MINUTE_MS;
 
 /// Up to this many workers, a look at each is faster than the index.
 const FEW_WORKERS: usize = 8;
@@ -381,7 +382,7 @@ impl Fleet {
 
     /// The same for a run that needs a worker of at least this level.
     pub(super) fn why_nobody_from(&self, level: u32, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
-        let s = waited_ms / 1000;
+        let s = waited_ms / SECOND_MS;
         if let Some(wait) = lacking_worker(&self.roster, job) {
             return (Reason::NoWorker, format!("it waited {s} s for {}", wait.text));
         }

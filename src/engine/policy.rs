@@ -6,6 +6,7 @@ use std::sync::Arc;
 use chrono_flow_ledger::{Fate, Fire, Ledger, OpenRun, Skip, Waiting, WaitingFate, WaitingKind};
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
 
 use super::gate::is_behind_parts;
@@ -60,13 +61,13 @@ impl Span<'_> {
     /// order. Missed fires go into `fates`.
     fn sort(&self, now: UnixMs, fates: &mut Fates) -> Vec<(UnixMs, Trigger)> {
         let spec = &self.job.spec;
-        let deadline = (now - i64::from(spec.start_deadline_s) * 1000 - 1).clamp(self.from, self.to);
+        let deadline = (now - secs_to_ms(spec.start_deadline_s) - 1).clamp(self.from, self.to);
         let wanted = match spec.catch_up {
             CatchUp::None => 0,
             CatchUp::Last => usize::from(!self.fires.between(deadline, now.min(self.to)).any(|_| true)),
             CatchUp::All => spec.catch_up_max as usize,
         };
-        let window = (now - i64::from(spec.catch_up_window_s) * 1000 - 1).clamp(self.from, deadline);
+        let window = (now - secs_to_ms(spec.catch_up_window_s) - 1).clamp(self.from, deadline);
         let caught = self.fires.last_between(window, deadline, wanted);
         let missed_to = caught.first().map_or(deadline, |first| *first - 1);
         fates.skips.extend(self.skip_span(self.from, missed_to, Reason::Missed));
@@ -164,7 +165,7 @@ fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
     let id = RunId::of_launch(cluster, ledger.number(), job.id, scheduled_at, 1);
     // The last 62 bits of a run id are random, because they come from a hash.
     let hash = id.0.as_u64_pair().1 & (u64::MAX >> 2);
-    scheduled_at + (hash % (u64::from(job.spec.jitter_s) * 1000 + 1)) as i64
+    scheduled_at + (hash % (secs_to_ms(job.spec.jitter_s) as u64 + 1)) as i64
 }
 
 /// Decides about the waiting fires of one job, as far as that is possible now.
@@ -224,7 +225,7 @@ fn rule_while_open<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], now:
 /// Decides about waiting fires when no run blocks them. Launches the first that is still in time, or all of them with `allow`. Earlier ones
 /// are late, so `catch_up` applies to them.
 fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mut Fleet, now: UnixMs) -> Vec<(&'a Waiting, WaitingFate)> {
-    let deadline = now - i64::from(job.spec.start_deadline_s) * 1000;
+    let deadline = now - secs_to_ms(job.spec.start_deadline_s);
     let is_late = |fire: &Waiting| fire.kind == WaitingKind::Deferred && fire.trigger != Trigger::Manual && fire.scheduled_at < deadline;
     let has_in_time = waiting.iter().any(|fire| !is_late(fire) && fire.scheduled_at <= now);
     let last_late = waiting.iter().rfind(|fire| is_late(fire)).map(|fire| fire.id);
@@ -262,7 +263,7 @@ fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mu
 pub fn missed_for_want_of_a_worker<'a>(ledger: &Ledger, job: &Job, late: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
     let Some(newest) = late.last() else { return Vec::new() };
     let spec = &job.spec;
-    let deadline = now - i64::from(spec.start_deadline_s) * 1000;
+    let deadline = now - secs_to_ms(spec.start_deadline_s);
     let is_newer = |run: &&Arc<OpenRun>, trigger| run.trigger == trigger && run.start_at > newest.start_at && run.start_at <= now;
     let mut caught = ledger.open_runs_of(job.id).filter(|run| is_newer(run, Trigger::CatchUp)).count();
     let mut has_in_time = ledger.open_runs_of(job.id).any(|run| is_newer(&run, Trigger::Schedule) && run.start_at >= deadline);

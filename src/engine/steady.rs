@@ -2,13 +2,14 @@
 //! forward only after a day. Pure.
 
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::time::DAY_MS;
 
 use super::clock::Reading;
 
 /// A smaller step forward is a correction, and counts at once.
 const STEP_MS_MAX: i64 = 60_000;
 /// How long a clock must stay ahead before it is believed.
-const DOUBT_MS: i64 = 86_400_000;
+const DOUBT_MS: i64 = DAY_MS;
 
 #[derive(Default)]
 pub struct Steady {

@@ -11,9 +11,10 @@ use uuid::Uuid;
 
 use chrono_flow_ledger::{CalendarCommand, Command, Decide, Ledger, Request, Skip};
 use chrono_flow_model::level::CALENDARS;
-use chrono_flow_model::limits::{DAY_MS, SKIPS_MAX};
+use chrono_flow_model::limits::SKIPS_MAX;
 use chrono_flow_model::schedule::{ZoneDataVersion, ZoneRules};
 use chrono_flow_model::settings::ZONE_RULES;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Job, JobId, Reason, SkipOrder, UnixMs};
 
 use crate::fires;

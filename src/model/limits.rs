@@ -1,5 +1,8 @@
 //! All defaults and limits of the public interface. docs/api.md and docs/flags.md repeat them.
 
+pub use crate::time::DAY_MS;
+use crate::time::{DAY_S, MINUTE_MS};
+
 /// Maximum length of a job's name.
 pub const NAME_CHARS_MAX: usize = 255;
 /// Maximum length of a schedule.
@@ -52,9 +55,9 @@ pub const FILES_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Maximum length of an Idempotency-Key.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// How long the ledger remembers the result of a request with an Idempotency-Key (PROTOCOL A3).
-pub const IDEMPOTENCY_KEY_KEPT_MS: i64 = 24 * 3600 * 1000;
+pub const IDEMPOTENCY_KEY_KEPT_MS: i64 = DAY_MS;
 /// The same for other requests, which only their controller repeats.
-pub const REQUEST_KEPT_MS: i64 = 10 * 60 * 1000;
+pub const REQUEST_KEPT_MS: i64 = 10 * MINUTE_MS;
 /// Maximum length of a token's name, and maximum number of its grants.
 pub const TOKEN_NAME_CHARS_MAX: usize = 100;
 pub const GRANTS_MAX: usize = 100;
@@ -70,7 +73,7 @@ pub const AFTER_FAILURES_MAX: u32 = 1_000;
 pub const LATE_AFTER_S_DEFAULT: u32 = 60;
 pub const LONG_RUNNING_AFTER_S_DEFAULT: u32 = 3_600;
 pub const OVERDUE_AFTER_S_DEFAULT: u32 = 3_600;
-pub const NOTIFY_AFTER_S_MAX: u32 = 31 * 86_400;
+pub const NOTIFY_AFTER_S_MAX: u32 = 31 * DAY_S as u32;
 /// How many lines of output a message has.
 pub const OUTPUT_LINES_DEFAULT: u32 = 20;
 pub const OUTPUT_LINES_MAX: u32 = 100;
@@ -79,7 +82,7 @@ pub const CLAIMS_MAX: usize = 20;
 pub const CLAIM_CHARS_MAX: usize = 500;
 
 pub const CATCH_UP_WINDOW_S_DEFAULT: u32 = 86_400;
-pub const CATCH_UP_WINDOW_S_MAX: u32 = 31 * 86_400;
+pub const CATCH_UP_WINDOW_S_MAX: u32 = 31 * DAY_S as u32;
 pub const CATCH_UP_MAX_DEFAULT: u32 = 100;
 pub const CATCH_UP_MAX_MAX: u32 = 10_000;
 pub const QUEUE_MAX_DEFAULT: u32 = 100;
@@ -88,8 +91,8 @@ pub const JITTER_S_MAX: u32 = 86_400;
 pub const START_DEADLINE_S_DEFAULT: u32 = 30;
 pub const START_DEADLINE_S_MAX: u32 = 86_400;
 pub const LOST_AFTER_S_DEFAULT: u32 = 3_600;
-pub const LOST_AFTER_S_MAX: u32 = 31 * 86_400;
-pub const TIMEOUT_S_MAX: u32 = 366 * 86_400;
+pub const LOST_AFTER_S_MAX: u32 = 31 * DAY_S as u32;
+pub const TIMEOUT_S_MAX: u32 = 366 * DAY_S as u32;
 pub const KILL_GRACE_S_DEFAULT: u32 = 10;
 pub const KILL_GRACE_S_MAX: u32 = 3_600;
 pub const RETRY_MAX_ATTEMPTS_DEFAULT: u32 = 1;
@@ -114,19 +117,18 @@ pub const SHARDS_MAX: u32 = 10_000;
 pub const VALUES_BYTES_MAX: usize = 4 * 1024;
 pub const FAN_OUT_VALUES_BYTES_MAX: usize = 64 * 1024;
 /// Flows without success can be resumed for this time, as long as all of them together have at most this size.
-pub const FLOW_KEPT_MS: i64 = 7 * 86_400_000;
+pub const FLOW_KEPT_MS: i64 = 7 * DAY_MS;
 pub const KEPT_FLOWS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Maximum number of entries in `needs` and in `locks`.
 pub const NEEDS_MAX: usize = 32;
 pub const JOB_LOCKS_MAX: usize = 16;
 pub const LOCK_MAX_MAX: u32 = 100_000;
-pub const WITHIN_S_MAX: u32 = 366 * 86_400;
+pub const WITHIN_S_MAX: u32 = 366 * DAY_S as u32;
 pub const WAIT_MAX_S_DEFAULT: u32 = 3_600;
-pub const WAIT_MAX_S_MAX: u32 = 31 * 86_400;
+pub const WAIT_MAX_S_MAX: u32 = 31 * DAY_S as u32;
 pub const PRIORITY_MIN: i32 = -1_000;
 pub const PRIORITY_MAX: i32 = 1_000;
 
-pub const DAY_MS: i64 = 86_400_000;
 pub const CALENDARS_MAX: usize = 1_000;
 /// The limit of `closed`, and that of `open`.
 pub const CALENDAR_DATES_MAX: usize = 3_000;
@@ -147,7 +149,7 @@ pub const ENDED_BACKFILLS_MAX: usize = 1_000;
 
 pub const TIMER_KEY_BYTES_MAX: usize = 200;
 /// How far the time of a new timer may be in the past, and in the future.
-pub const TIMER_PAST_MS: i64 = 10 * 60_000;
+pub const TIMER_PAST_MS: i64 = 10 * MINUTE_MS;
 pub const TIMER_AHEAD_YEARS_MAX: i64 = 100;
 /// The changes in one request.
 pub const TIMER_EDITS_MAX: usize = 1_000;
@@ -156,7 +158,7 @@ pub const TIMERS_BYTES_MAX: u64 = 1 << 30;
 /// Beyond that, each top folder may still have this much, up to a quarter more in all.
 pub const TIMERS_RESERVE_BYTES: u64 = 16 << 20;
 /// How long the ledger knows the ids of a delivery.
-pub const DELIVERY_KEPT_MS: i64 = 24 * 3_600_000;
+pub const DELIVERY_KEPT_MS: i64 = DAY_MS;
 
 /// The default and the maximum number of rows on a page.
 pub const PAGE_ROWS_DEFAULT: u32 = 1_000;

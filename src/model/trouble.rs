@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::UnixMs;
 use super::codes::troubles::{Audience, TroubleCode};
-use super::limits::DAY_MS;
 use crate::text::lists::first_of;
 use crate::text::sentence;
+use crate::time::DAY_MS;
 
 /// For people, more troubles with one code become one.
 pub const SINGLES_MAX: usize = 5;

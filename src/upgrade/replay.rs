@@ -8,12 +8,13 @@ use uuid::Uuid;
 
 use super::formats::{Change, Decide, ENTRY_VERSION, Fate, Job, OpenSession, Run, SNAPSHOT_VERSION, Then, WaitingFate, decode};
 use super::ledger::{Ledger, Open, Remains, Session, launch_id};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{ClusterId, Epoch, JobId, OnWorkerLost, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs};
 
 /// How often release 1 repeats a run that was lost with its worker.
 const LOSSES_MAX: u32 = 100;
 /// How long release 1 remembers an `Idempotency-Key`.
-pub const KEY_KEPT_MS: i64 = 24 * 3_600_000;
+pub const KEY_KEPT_MS: i64 = DAY_MS;
 
 /// Restores the snapshot, and applies the entries after it.
 pub fn replay<'a>(cluster: ClusterId, snapshot: Option<&[u8]>, entries: impl Iterator<Item = (u64, &'a [u8])>) -> Result<Remains> {

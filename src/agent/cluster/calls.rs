@@ -9,6 +9,7 @@ use uuid::Uuid;
 use crate::runs::{Claims, Granted};
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::limits::HEARTBEAT_MS;
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{Accounts, SessionId, UnixMs, WorkerId};
 use chrono_flow_platform::commit;
@@ -117,7 +118,7 @@ impl Caller {
 
 /// Converts a grant to BOOTTIME. It counts from when its request was sent.
 pub fn granted(sent_us: i64, session: SessionId, grant: &Grant) -> Granted {
-    let end = |ms: u64| sent_us.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX / 1000).saturating_mul(1000));
+    let end = |ms: u64| sent_us.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX / MILLISECOND_US).saturating_mul(MILLISECOND_US));
     Granted {
         ledger: grant.ledger,
         session,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_platform::os::clock::Clock;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::os::secrets;
@@ -49,7 +50,7 @@ pub fn start(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>, spawn: i
 /// - Closes the session, so that other workers get the runs that were not started. If there is no leader, the journal keeps the proof
 ///   for the next start.
 pub async fn drain(shared: &AgentContext, drain_ms: u64) {
-    let in_us = i64::try_from(drain_ms).unwrap_or(i64::MAX).saturating_mul(1000);
+    let in_us = i64::try_from(drain_ms).unwrap_or(i64::MAX).saturating_mul(MILLISECOND_US);
     if !shared.request(SessionRequest::Drain { in_us, grace_max_ms: DRAIN_GRACE_MS_MAX }).await {
         return;
     }

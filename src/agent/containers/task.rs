@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::runs::{ContainerEvent, ContainerStage};
 use chrono_flow_model::containers::Backend;
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::{UnixMs, failpoint};
 use chrono_flow_platform::os::clock;
 
@@ -60,8 +61,8 @@ impl Task {
     async fn watch(&mut self, note: &mut Note, phase: &watch::Sender<Phase>) -> (Course, UnixMs) {
         let shared = self.shared.clone();
         let place = note.place.clone();
-        let boot = clock::wall_now() - (clock::boottime_us() / 1000);
-        let now = || boot + clock::boottime_us() / 1000;
+        let boot = clock::wall_now() - (clock::boottime_us() / MILLISECOND_US);
+        let now = || boot + clock::boottime_us() / MILLISECOND_US;
         let limits = Limits {
             start_s: shared.config.start_s,
             timeout_s: note.timeout_s,

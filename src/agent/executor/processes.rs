@@ -15,6 +15,7 @@ use crate::output::joblog::JobLog;
 use crate::output::mask::{Mask, Secrets, SecretsSlot};
 use crate::runs::{Ending, Token};
 use chrono_flow_model::secrets::SecretSource;
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::{JobSpec, RunId};
 use chrono_flow_platform::os::secrets;
 
@@ -159,5 +160,5 @@ impl Executor for Processes {
 }
 
 fn boot_ms(boot_us: i64) -> u64 {
-    u64::try_from(boot_us / 1000).unwrap_or(0)
+    u64::try_from(boot_us / MILLISECOND_US).unwrap_or(0)
 }

@@ -16,6 +16,7 @@ use crate::output::buffer::Suspended;
 use crate::output::mask::{Mask, MaskState, Secrets};
 use crate::output::spool::BATCH_BYTES;
 use crate::runs::{Ending, KeptEvent, KeptJob};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{OutputPart, RunId, Stream};
 use chrono_flow_platform::os::clock::Moment;
 
@@ -96,7 +97,7 @@ impl Kept {
             Report::Refused { token, .. } => return self.remove(token),
             Report::Spawned { token, pid, start_time_ticks, at } => {
                 if let Some(entry) = self.runs.get_mut(&token) {
-                    entry.time_out_boot_ms = entry.timeout_s.map(|timeout_s| at.boot_ms + u64::from(timeout_s) * 1000);
+                    entry.time_out_boot_ms = entry.timeout_s.map(|timeout_s| at.boot_ms + secs_to_ms(timeout_s) as u64);
                     entry.events.insert(0, KeptEvent::Started { pid, start_time_ticks, at: at.wall });
                 }
                 return;
@@ -130,7 +131,7 @@ impl Entry {
     }
 
     pub fn kill_grace_ms(&self) -> u64 {
-        u64::from(self.job.kill_grace_s) * 1000
+        secs_to_ms(self.job.kill_grace_s) as u64
     }
 
     /// Notes why the run is stopped. The first reason counts.

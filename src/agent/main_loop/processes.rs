@@ -6,6 +6,7 @@ use crate::executor::SpawnResult;
 use crate::guardian::{self, Notice};
 use crate::runs::{Hang, Now, SpawnFailure, Token};
 use chrono_flow_model::failpoint;
+use chrono_flow_model::time::MILLISECOND_US;
 
 use super::{MainLoop, wakeup};
 
@@ -49,7 +50,7 @@ impl MainLoop {
 
     pub(super) fn notice(&mut self, notice: Option<Notice>) -> Result<bool> {
         for (token, lease_end_boot_ms) in self.parts.processes.guardian.take_lease_stops() {
-            self.parts.runs.stopped_for_lease(token, lease_end_boot_ms as i64 * 1000);
+            self.parts.runs.stopped_for_lease(token, lease_end_boot_ms as i64 * MILLISECOND_US);
         }
         match notice {
             Some(Notice::Exceeded { token, limit }) => self.parts.runs.exceeded(token, limit.error()),
@@ -58,11 +59,11 @@ impl MainLoop {
                     self.parts.runs.left_processes(token);
                 }
                 // Rounded up, so that an exit never seems earlier than the signal that caused it.
-                self.parts.runs.exit_time(token, (at.boot_ms as i64 + 1) * 1000);
+                self.parts.runs.exit_time(token, (at.boot_ms as i64 + 1) * MILLISECOND_US);
                 self.parts.runs.exited(wakeup::now(), token, end.into(), at.wall);
             }
             Some(Notice::Hangs { token, hang }) => {
-                let since = Now { boot_us: hang.since.boot_ms as i64 * 1000, wall_us: hang.since.wall.0 * 1000 };
+                let since = Now { boot_us: hang.since.boot_ms as i64 * MILLISECOND_US, wall_us: hang.since.wall.0 * MILLISECOND_US };
                 self.parts.runs.hangs(token, Hang { is_in_working_dir: hang.is_in_working_dir, since });
             }
             Some(Notice::Stopped { token, processes }) => self.parts.runs.stopped_processes(token, processes),

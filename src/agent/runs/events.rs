@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::secrets::{Handed, SecretSource};
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::{
     ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage, Values,
 };
@@ -19,7 +20,7 @@ pub struct Now {
 impl Now {
     /// The wall-clock time in milliseconds.
     pub fn wall(self) -> UnixMs {
-        UnixMs(self.wall_us.div_euclid(1000))
+        UnixMs(self.wall_us.div_euclid(MILLISECOND_US))
     }
 }
 

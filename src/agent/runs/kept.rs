@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::flows::member::FLOW_ID_VARIABLE;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage, Values};
 
 use super::{Ending, Exit, Held, Launch, Limit, Live, Now, Phase, Record, Runs, Token, Waiting, accepted};
@@ -128,7 +129,7 @@ impl Runs {
             KeptEvent::Unkillable { processes } => self.unkillable(now, token, processes),
             KeptEvent::Gone { at, usage } => {
                 self.used(token, usage);
-                self.group_gone(Now { wall_us: at.0.saturating_mul(1000), ..now }, token);
+                self.group_gone(Now { wall_us: at.0.saturating_mul(MILLISECOND_US), ..now }, token);
             }
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use chrono_flow_model::limits::{MAX_OUTPUT_BYTES_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::secrets::Handed;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{DAY_MS, MILLISECOND_US};
 use chrono_flow_model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
 use chrono_flow_rpc::services::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
 
@@ -13,7 +14,7 @@ use super::{Action, Drain, Ended, Ending, Grave, Held, Launch, Now, Phase, Recor
 /// Maximum length of a job name: four bytes for each character.
 const JOB_NAME_BYTES_MAX: usize = 4 * NAME_CHARS_MAX;
 /// Later instants are cut to 1,000 years, so that calculations can't overflow.
-const ORDER_MS_MAX: i64 = 1_000 * 366 * 86_400_000;
+const ORDER_MS_MAX: i64 = 1_000 * 366 * DAY_MS;
 
 impl Runs {
     /// Checks whether an order is valid (PROTOCOL C2, C8). Connections are numbered in the order in which they were made. When a leader has
@@ -89,7 +90,7 @@ impl Runs {
         let ends_with_lease = stage.origin.dies_with_lease && !mutation::is(Mutation::RunsOutliveLease);
         let spec = JobSpec { max_output_bytes: spec.max_output_bytes.min(MAX_OUTPUT_BYTES_MAX), ..spec };
         let launch = Arc::new(Launch { run: stage.run, origin: Arc::new(stage.origin), spec: Arc::new(spec), ends_with_lease, secrets });
-        let in_ms = (start_at_us - now.boot_us).div_euclid(1000);
+        let in_ms = (start_at_us - now.boot_us).div_euclid(MILLISECOND_US);
         log::debug!("staged run {} of job {}, starts in {in_ms} ms", launch.run, launch.origin.job_name);
         self.journal(accepted(stage.epoch, &launch));
         self.actions.extend(launch.has_container().then(|| Action::Prepare { launch: launch.clone(), epoch: stage.epoch }));
@@ -238,7 +239,7 @@ const ORDER_DELAY_US_MAX: i64 = 5_000_000;
 /// `max_skew_ms` of the duration in the order. So two good clocks start the run at the exact microsecond, and a bad clock moves it only a
 /// little. If the difference is larger than the transit time explains, only the duration counts.
 fn start_at_us(now: Now, stage: &Stage) -> i64 {
-    let by_wall = now.boot_us + to_us(stage.start_at.since(now.wall())) - now.wall_us.rem_euclid(1000);
+    let by_wall = now.boot_us + to_us(stage.start_at.since(now.wall())) - now.wall_us.rem_euclid(MILLISECOND_US);
     let by_duration = now.boot_us + to_us(stage.in_ms);
     let skew_us = to_us(stage.max_skew_ms.max(0));
     if mutation::is(Mutation::StartsByWall) {
@@ -251,5 +252,5 @@ fn start_at_us(now: Now, stage: &Stage) -> i64 {
 
 /// Limits the value, because the sender can send anything.
 fn to_us(ms: i64) -> i64 {
-    ms.clamp(-ORDER_MS_MAX, ORDER_MS_MAX) * 1000
+    ms.clamp(-ORDER_MS_MAX, ORDER_MS_MAX) * MILLISECOND_US
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use chrono_flow_model::limits::SESSION_LEASE_MS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_model::{ClusterId, Epoch, Origin, RunId, SessionId};
 use chrono_flow_rpc::services::wire::{Keeping, Refusal, RunRef};
 
@@ -153,7 +154,8 @@ impl Runs {
             return;
         }
         self.see_term(term);
-        let late_us = if mutation::is(Mutation::LeaseFromReceipt) { now.boot_us + SESSION_LEASE_MS * 1_000 - lease_end_us } else { 0 };
+        let late_us =
+            if mutation::is(Mutation::LeaseFromReceipt) { now.boot_us + SESSION_LEASE_MS * MILLISECOND_US - lease_end_us } else { 0 };
         let (permit_end_us, lease_end_us) = (permit_end_us + late_us, lease_end_us + late_us);
         self.permit_end_us = self.permit_end_us.max(permit_end_us.min(lease_end_us));
         self.lease_end_us = self.lease_end_us.max(lease_end_us);

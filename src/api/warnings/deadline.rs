@@ -1,6 +1,7 @@
 //! The likely mistakes in the `notify.finish_by` of a job. That of a folder may well cover jobs to which it means nothing.
 
 use chrono_flow_model::schedule::{LocalClock, Schedule};
+use chrono_flow_model::time::{HOUR_MS, secs_to_ms};
 use chrono_flow_model::{Code, Event, Job, TimeOfDay, UnixMs, Warning};
 
 use super::ties::{Around, root};
@@ -8,7 +9,7 @@ use super::ties::{Around, root};
 /// The deadline is compared with this many coming runs.
 const RUNS_READ: usize = 4;
 /// Runs that are further apart belong to different days.
-const DAY_MS_MIN: i64 = 22 * 3_600_000;
+const DAY_MS_MIN: i64 = 22 * HOUR_MS;
 
 pub fn warning(job: &Job, around: &dyn Around, now: UnixMs) -> Option<Warning> {
     let time = job.spec.notify.finish_by?;
@@ -39,7 +40,7 @@ fn early(root: &Job, time: TimeOfDay, around: &dyn Around, now: UnixMs) -> Optio
     }
     let text = match runs.iter().filter_map(|due| Some(daily.next_after(*due - 1)?.since(*due))).max()? {
         0 => format!("The work is due at {time}, so it can't be done by then. It counts for the deadline of the next day."),
-        room_ms if room_ms <= i64::from(root.spec.jitter_s) * 1_000 => format!("`jitter_s` can delay the start beyond {time}."),
+        room_ms if room_ms <= secs_to_ms(root.spec.jitter_s) => format!("`jitter_s` can delay the start beyond {time}."),
         _ => return None,
     };
     Some(Code::DeadlineTooEarly.warn(text, "Start earlier, or set a later `finish_by`."))

@@ -5,6 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{Code, Edge, Job, JobSpec, Need, On, UnixMs, Warning};
 
 /// A check reads at most this many earlier steps, because each step of a large flow would read all others.
@@ -84,7 +85,7 @@ pub fn root(name: &str, around: &dyn Around) -> Option<Job> {
 fn period_s(name: &str, around: &dyn Around, now: UnixMs) -> Option<i64> {
     let root = root(name, around)?;
     let runs: Vec<UnixMs> = around.agenda(&root)?.without_skips().runs(now, now).map(|due| due.at).take(RUNS_READ).collect();
-    let mut gaps: Vec<i64> = runs.windows(2).map(|pair| pair[1].since(pair[0]) / 1_000).filter(|gap| *gap > 0).collect();
+    let mut gaps: Vec<i64> = runs.windows(2).map(|pair| pair[1].since(pair[0]) / SECOND_MS).filter(|gap| *gap > 0).collect();
     gaps.sort_unstable();
     // The shortest one may be that of a clock change.
     gaps.get(1).copied()

@@ -1,15 +1,15 @@
 //! The likely mistakes in the times of a job.
 
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, LocalClock};
 use chrono_flow_model::text::capital;
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::time::{DAY_MS, HOUR_MS};
 use chrono_flow_model::{CatchUp, Code, Date, Job, JobSpec, Overlap, UnixMs, Warning};
 
 use super::ties::{Around, root};
 
 /// The length of a day on which the clocks go back.
-const DAY_MS_MAX: i64 = 25 * 3_600_000;
+const DAY_MS_MAX: i64 = 25 * HOUR_MS;
 /// The time from one such day before a period to its end touches at most this many periods.
 const PERIODS_READ: usize = 3;
 

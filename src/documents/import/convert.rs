@@ -10,6 +10,7 @@ use chrono_flow_model::input::tree::{frame, write};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::schedule::{self, Schedule};
 use chrono_flow_model::text::{shell, visible, visible_json};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{JobSpec, UnixMs, form};
 
 use super::carried::{Carried, Import};
@@ -150,5 +151,5 @@ fn clock_change(whole: &Value, now: UnixMs) -> Option<String> {
     let (text, zone) = (whole["schedule"].as_str()?, whole["time_zone"].as_str());
     let schedule = Schedule::parse(text, zone, schedule::seed(whole["name"].as_str()?), now).ok()?;
     let change = schedule.clock_changes(now, 1).into_iter().next()?;
-    (change.at.since(now) < CLOCK_CHANGE_DAYS * 86_400_000).then_some(change.in_words)
+    (change.at.since(now) < CLOCK_CHANGE_DAYS * DAY_MS).then_some(change.in_words)
 }

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use crate::state::shared::EngineState;
 use chrono_flow_model::hooks::{CallCount, CallResult};
 use chrono_flow_model::settings::HOOK;
+use chrono_flow_model::time::MILLISECOND_US;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::telemetry::metrics;
 use chrono_flow_rpc::services::peer::Proposed;
@@ -32,7 +33,7 @@ impl EngineState {
 
     /// Uses up a place, if there is one. The places of a whole minute may be used at once.
     pub(super) fn is_within_rate(&self, name: &str, per_minute: u32) -> bool {
-        let now_us = self.clock.boot_ms() * 1_000;
+        let now_us = self.clock.boot_ms() * MILLISECOND_US;
         let mut all = self.volatile.hooks.calls.locked();
         let calls = all.entry(name.to_owned()).or_default();
         let until_us = calls.used_until_us.max(now_us) + MINUTE_US / i64::from(per_minute.max(1));

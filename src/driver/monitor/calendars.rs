@@ -4,7 +4,8 @@ use serde::Deserialize;
 
 use chrono_flow_engine::query::troubles::trouble;
 use chrono_flow_ledger::{Ledger, PackedJob};
-use chrono_flow_model::limits::{CALENDAR_WARNING_DAYS, DAY_MS};
+use chrono_flow_model::limits::CALENDAR_WARNING_DAYS;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Backfill, Date, JobId, Trouble, TroubleCode, UnixMs};
 
 /// The name of each calendar with `valid_until`, that day, and its end in UTC.

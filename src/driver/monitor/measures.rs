@@ -13,6 +13,7 @@ use chrono_flow_engine::query::troubles::Queue;
 use chrono_flow_interface::{JobMeasures, Measures, OccurrenceQuery};
 use chrono_flow_ledger::{Ledger, OpenRun, Shares};
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Concern, JobHealth, JobId, LockInfo, UnixMs};
 
 /// How late a scheduled run may be before its job is overdue.
@@ -87,7 +88,7 @@ impl EngineState {
                 && !run.is_by_hand
                 && ledger.backfill_of(run.id).is_none()
                 && !self.volatile.runs.is_under_way(run.id, ledger)
-                && ledger.job(run.job).is_some_and(|job| late_ms > i64::from(job.spec.start_deadline_s) * 1_000)
+                && ledger.job(run.job).is_some_and(|job| late_ms > secs_to_ms(job.spec.start_deadline_s))
         };
         ledger.open_runs().filter(is_late).map(|run| run.job).collect()
     }

@@ -10,14 +10,14 @@ use chrono_flow_engine::query::troubles::credentials;
 use chrono_flow_engine::zone_rules;
 use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_ledger::{Command, Ledger};
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::{FINDINGS, STEP_REFUSAL, TOKEN_USED};
+use chrono_flow_model::time::{DAY_MS, HOUR_MS};
 use chrono_flow_model::{Token, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
 const LOOK: Duration = Duration::from_secs(1);
 /// The use of a token is written this often.
-const USE_NOTED_EVERY_MS: i64 = 3_600_000;
+const USE_NOTED_EVERY_MS: i64 = HOUR_MS;
 const COMMANDS_MAX: usize = 50;
 /// The pause between two looks for new zones. If a look takes long, the pause is this many times longer, up to a limit.
 const ZONES_LOOK: Duration = Duration::from_secs(5);

@@ -12,6 +12,7 @@ use crate::notify::{Blame, Progress};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_ledger::{About, Command, Ledger, Message, NotificationUpdate};
 use chrono_flow_model::level::STAYS;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{ClusterTrouble, Trouble, TroubleCode, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -20,7 +21,7 @@ const LOOK: Duration = Duration::from_secs(1);
 const LASTS_MS: i64 = 60_000;
 /// The pause after a target has refused a message about the leader, and how long to retry the message that a leader is back.
 const RETRY_MS: i64 = 10_000;
-const RETRIED_MS_MAX: i64 = 86_400_000;
+const RETRIED_MS_MAX: i64 = DAY_MS;
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {

@@ -13,6 +13,7 @@ use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_ledger::{Awaited, Command, Ledger, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::schedule::{Agenda, Due, JobFires, LocalClock};
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{Cause, Concern, Job, JobId, Occurrence, OccurrenceResult, RunId, Trigger, UnixMs, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -29,7 +30,7 @@ const PASSED_MAX: usize = 90_000;
 const READ_MAX: usize = 1_500;
 const RUNS_PER_ENTRY_MAX: usize = 1_000;
 /// The period of a daily job, also when the clocks change.
-const DAILY_MS: RangeInclusive<i64> = 23 * 3_600_000..=25 * 3_600_000;
+const DAILY_MS: RangeInclusive<i64> = 23 * HOUR_MS..=25 * HOUR_MS;
 
 /// The need of all runs with the same times.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

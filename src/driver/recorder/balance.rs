@@ -13,6 +13,7 @@ use chrono_flow_engine::query::{due, live_runs};
 use chrono_flow_ledger::{Command, Lane, Ledger};
 use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{JobId, PastRevision, Revision, Run, RunState, Unexplained, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::{RunCursor, RunFilter, RunRecord};
@@ -20,7 +21,7 @@ use chrono_flow_store::{RunCursor, RunFilter, RunRecord};
 /// How long after its instant a run is counted.
 const LAG_MS: i64 = 3_000;
 /// The longest time span of one count.
-const SPAN_MS_MAX: i64 = 3_600_000;
+const SPAN_MS_MAX: i64 = HOUR_MS;
 /// The pause between counts. If a count takes long, the pause is this many times longer, up to a limit.
 const EVERY: Duration = Duration::from_secs(3);
 const REST: u32 = 50;

@@ -9,7 +9,7 @@ use crate::state::pace::Pace;
 use crate::state::shared::{EngineConfig, EngineState};
 use chrono_flow_ledger::{CalendarCommand, Command};
 use chrono_flow_model::UnixMs;
-use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::{Retention, RunCursor, Spared};
 

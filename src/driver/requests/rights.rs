@@ -15,6 +15,7 @@ use chrono_flow_model::level::TEAMS;
 use chrono_flow_model::limits::TEAM_TOKENS_MAX;
 use chrono_flow_model::rights::audit_object::of_owner;
 use chrono_flow_model::settings::{ACCESS, SECRET, TOKEN};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{AccessRule, AuditObject, Grant, JobSpec, Token, UnixMs, WorkerId};
 
 /// Maximum number of tokens and sessions.
@@ -22,7 +23,7 @@ const TOKENS_MAX: usize = 10_000;
 /// Maximum number of sessions for each person or token. A new session replaces the oldest, so that nobody can use up `TOKENS_MAX`.
 const SESSIONS_EACH_MAX: usize = 20;
 /// How long an expired token is shown. After that, the next new token replaces it. Expired sessions are deleted at once.
-const SHOWN_MS: i64 = 7 * 86_400_000;
+const SHOWN_MS: i64 = 7 * DAY_MS;
 /// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 

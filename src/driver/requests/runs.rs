@@ -14,6 +14,7 @@ use chrono_flow_engine::wide::Width;
 use chrono_flow_interface::{ClockApi, EngineError, JobsApi, LiveOutput, Requester, RunsApi, Triggered};
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{AuditObject, JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{RunCursor, RunFilter};
@@ -187,5 +188,5 @@ fn wait_for_worker(ledger: &Ledger, run: RunId, workers: impl FnOnce() -> Vec<Wo
         None if matching.is_empty() => "",
         None => " outside of containers (--run-as)",
     };
-    Some(format!("no worker{which} takes runs{kind}. It is skipped unless one comes within {} minutes", MANUAL_WAIT_MS / 60_000))
+    Some(format!("no worker{which} takes runs{kind}. It is skipped unless one comes within {} minutes", MANUAL_WAIT_MS / MINUTE_MS))
 }

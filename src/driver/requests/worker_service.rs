@@ -12,6 +12,7 @@ use chrono_flow_interface::{ClockApi, EngineError};
 use chrono_flow_ledger::{Command, Reply, Request};
 use chrono_flow_model::settings::{ACCOUNTS, KEEPS_RUNS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::worker::RefusalCause;
 use chrono_flow_model::{Accounts, ClusterId, RunId, SessionId, UnixMs, WorkerId, limits};
 use chrono_flow_rpc::link::Io;
@@ -252,8 +253,8 @@ impl EngineHandle {
             "another worker named {} (data directory {}) may still be running. It has been silent for {} s of {} s",
             request.worker,
             rival.data_dir,
-            silence_ms / 1000,
-            lease_ms() / 1000
+            silence_ms / SECOND_MS,
+            lease_ms() / SECOND_MS
         );
         Err(Refusal::Busy { what })
     }

@@ -15,6 +15,7 @@ use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::level;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::settings::{DRAINED, INVITATION, INVITED_WORKER, REFUSED, REVOKED, WORKER_LABELS};
+use chrono_flow_model::time::{DAY_MS, SECOND_MS};
 use chrono_flow_model::worker::{LabelChange, OWN_WORKER, RefusalCause};
 use chrono_flow_model::{Invitation, InvitedWorker, JobSpec, NotInvited, Warning, WorkerId, WorkerInfo, limits};
 use chrono_flow_platform::tls::authority::Authority;
@@ -26,7 +27,7 @@ const INVITATIONS_MAX: usize = 1_000;
 /// Maximum number of expired invitations to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 /// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
-const KEPT_MS: i64 = 7 * 86_400_000;
+const KEPT_MS: i64 = 7 * DAY_MS;
 
 #[async_trait]
 impl WorkersApi for EngineHandle {
@@ -81,7 +82,7 @@ impl WorkersApi for EngineHandle {
         }
         let name = worker.0.clone();
         if let Some(left_ms) = self.inner.volatile.workers.kept_ms(&self.inner.shared.current(), &worker, self.inner.clock.boot_ms()) {
-            let left_s = left_ms / 1000 + 1;
+            let left_s = left_ms / SECOND_MS + 1;
             let why = if self.inner.shared.current().sessions().any(|session| session.worker == worker) {
                 format!("worker {name} may still be running. Stop it. Its commands can then go on for {left_s} s (--keep-runs-s)")
             } else {

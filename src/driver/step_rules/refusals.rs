@@ -14,12 +14,12 @@ use chrono_flow_interface::{FlowError, Requester};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::step_refusal::StepRefusal;
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::{HOOK, STEP_REFUSAL};
+use chrono_flow_model::time::{DAY_MS, HOUR_MS};
 use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::{Code, ErrorCode, JobId, Trouble, TroubleCode, UnixMs, Warning};
 
-const NOTED_EVERY_MS: i64 = 3_600_000;
+const NOTED_EVERY_MS: i64 = HOUR_MS;
 /// The refusal waits this long for its note. If the note is lost, the next refusal writes it.
 const WRITE_WAIT: Duration = Duration::from_secs(1);
 /// After a forced change, this many waiting timers are checked, the earliest of each job. The others show their failure when they run.

@@ -1,6 +1,7 @@
 //! The time limits of a run at the gate: `wait_max_s` for locks and `needs`, and then `start_deadline_s` for a worker.
 
 use chrono_flow_ledger::{Ledger, OpenRun, Ties};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Backfill, BackfillState, CatchUp, JobId, JobSpec, Per, Trigger, UnixMs};
 
 use super::gaps::is_patient;
@@ -80,7 +81,7 @@ impl Waited {
             Excused::UntilNextLook => return false,
         };
         let grace_ms = if lacks_look_up(ledger, run, ties) { LOOK_UP_MS } else { 0 };
-        let limit_ms = (i64::from(ties.wait_max_s) * 1000).max(grace_ms);
+        let limit_ms = secs_to_ms(ties.wait_max_s).max(grace_ms);
         // A look at all siblings is costly, so it comes only at the limit.
         if now.since(since) >= limit_ms
             && let Some(turn) = last_turn_of_sibling(ledger, run, now)
@@ -157,7 +158,7 @@ pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
 pub fn may_start_late(ledger: &Ledger, run: &OpenRun, spec: &JobSpec, waited_ms: i64, now: UnixMs) -> bool {
     let is_newer = |other: &OpenRun| other.trigger == Trigger::Schedule && other.scheduled_at > run.scheduled_at && other.start_at <= now;
     let is_overtaken = || is_fire(run) && spec.catch_up == CatchUp::Last && ledger.open_runs_of(run.job).any(|other| is_newer(other));
-    !has_deadline(ledger, run, spec) && waited_ms <= i64::from(spec.catch_up_window_s) * 1000 && !is_overtaken()
+    !has_deadline(ledger, run, spec) && waited_ms <= secs_to_ms(spec.catch_up_window_s) && !is_overtaken()
 }
 
 fn is_fire(run: &OpenRun) -> bool {

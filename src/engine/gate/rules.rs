@@ -9,6 +9,7 @@ use crate::wide::{FolderTurns, Width};
 use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, TIMERS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{SECOND_MS, secs_to_ms};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
@@ -241,10 +242,10 @@ impl<'a> Pass<'a> {
         let Pass { ledger, now, .. } = *self;
         let spec = &demand.spec;
         let Some(full) = self.shares.full(ledger, run, now) else { return Continue(()) };
-        let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / 1000, full.text(ledger))));
+        let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / SECOND_MS, full.text(ledger))));
         if run.trigger == Trigger::Schedule {
             let waited_ms = waited.unblock(ledger, run, now);
-            if waited_ms > i64::from(spec.start_deadline_s) * 1000 && !may_start_late(ledger, run, spec, waited_ms, now) {
+            if waited_ms > secs_to_ms(spec.start_deadline_s) && !may_start_late(ledger, run, spec, waited_ms, now) {
                 return missed(waited_ms);
             }
         } else {
@@ -254,7 +255,7 @@ impl<'a> Pass<'a> {
                 return Break(self.keep_place(run, demand));
             }
             let waited_ms = waited.lack_place(now);
-            if waited_ms > MANUAL_WAIT_MS.max(i64::from(spec.catch_up_window_s) * 1000) {
+            if waited_ms > MANUAL_WAIT_MS.max(secs_to_ms(spec.catch_up_window_s)) {
                 return missed(waited_ms);
             }
         }
@@ -367,7 +368,7 @@ impl<'a> Pass<'a> {
         if run.trigger == Trigger::Manual {
             return waited_ms > MANUAL_WAIT_MS || supply == Supply::Nobody && self.is_one_too_many(run, spec.queue_max);
         }
-        if waited_ms <= i64::from(spec.start_deadline_s) * 1000 {
+        if waited_ms <= secs_to_ms(spec.start_deadline_s) {
             return false;
         }
         // A flow waits for the end of a drain, because its files are still there.
@@ -377,7 +378,7 @@ impl<'a> Pass<'a> {
     }
 
     fn why_late(&self, demand: &Demand, supply: Supply, waited_ms: i64) -> (Reason, String) {
-        let s = waited_ms / 1000;
+        let s = waited_ms / SECOND_MS;
         if supply != Supply::Nobody {
             return (Reason::Missed, format!("it could not start for {s} s"));
         }

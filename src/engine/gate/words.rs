@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono_flow_ledger::{Ledger, OpenRun};
 use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{JobId, JobSpec, Lock, LockInfo, LockUser, Per, RunId, Trigger, UnixMs, Verdict, Wait, WaitKind};
 
 use super::gaps::{fire_in_the_way, last_places};
@@ -104,7 +105,7 @@ fn for_live_runs(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
     let filled = ledger.stands_by(run).then(|| last_places(ledger, run, &mut Places::default()))?;
     let ((job, next), took_ms) = fire_in_the_way(ledger, run, &filled, now)?;
     let name = ledger.name_for(run.job, ledger.packed_job(job).map_or("", |job| job.head().name));
-    let took_s = (took_ms / 1000).max(1);
+    let took_s = (took_ms / SECOND_MS).max(1);
     Some(wait(WaitKind::Backfill, format!("a gap between live runs: a run takes about {took_s} s, and {name} is due at {next}")))
 }
 

@@ -9,9 +9,9 @@ use chrono_flow_ledger::{Ledger, PackedJob};
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{Job, JobId, Overlap, UnixMs, WorkerInfo, WorkerState};
 
-const MINUTE_MS: i64 = 60_000;
 const MINUTES: usize = 1_440;
 /// Approximate limit of fires to calculate for all jobs. For jobs that fire very often, the rest of the day is estimated from its
 /// beginning.

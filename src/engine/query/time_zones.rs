@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::schedule::{OtherRules, Schedule, ZoneDataVersion, seed};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{JobId, UnixMs};
 
 /// The check looks 90 days ahead, which is time enough for an upgrade.
-const AHEAD_MS: i64 = 90 * 86_400_000;
+const AHEAD_MS: i64 = 90 * DAY_MS;
 
 /// The effect of newer time zone data on the jobs.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,6 +1,7 @@
 //! The state of timers, as users see it.
 
 use chrono_flow_ledger::{Ledger, TimerHold};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, Timer, UnixMs};
 
 use crate::wide::Width;
@@ -99,7 +100,7 @@ pub fn stall(ledger: &Ledger, rule: &Rule, run: &Run, now: UnixMs) -> Option<Eve
             } else {
                 let spec = ledger.job(open.job)?.spec;
                 let limit_s = if ledger.is_gated(open) { spec.wait_max_s.max(spec.start_deadline_s) } else { spec.start_deadline_s };
-                now.since(open.start_at) > i64::from(limit_s) * 1_000
+                now.since(open.start_at) > secs_to_ms(limit_s)
             };
             is_late.then_some(Event::Late)
         }

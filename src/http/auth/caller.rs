@@ -9,10 +9,11 @@ use crate::message::problem::Problem;
 use chrono_flow_interface::Requester;
 use chrono_flow_model::rights::actor;
 use chrono_flow_model::rights::identity::host;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{ErrorCode, Grant, Identity, Permit, Rights, UnixMs};
 
 /// How long a browser stays signed in.
-pub const SESSION_MS: i64 = 12 * 3_600_000;
+pub const SESSION_MS: i64 = 12 * HOUR_MS;
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Caller {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use chrono_flow_model::rights::identity::is_same_issuer;
+use chrono_flow_model::time::MINUTE_S;
 use chrono_flow_platform::os::lock::Locked;
 
 use super::document::Document;
@@ -18,7 +19,7 @@ use super::trouble::{Trouble, quoted};
 /// The minimum pause between two requests for the configuration, because anybody can send a token with an unknown key.
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
 /// How long keys are used before they are fetched again, so that revoked keys soon become invalid.
-const KEYS_KEPT: Duration = Duration::from_secs(15 * 60);
+const KEYS_KEPT: Duration = Duration::from_secs(15 * MINUTE_S as u64);
 
 #[derive(Deserialize)]
 struct Keys {

@@ -10,6 +10,7 @@ use crate::message::cookies::{self, Cookie};
 use crate::message::form::Form;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_model::time::DAY_S;
 use chrono_flow_ui::Clock;
 
 /// With this choice, pages about one job use its zone. Other pages use the zone of the browser.
@@ -27,7 +28,7 @@ const RENAMED: [(&str, &str); 7] = [
     ("America/Godthab", "America/Nuuk"),
     ("Atlantic/Faeroe", "Atlantic/Faroe"),
 ];
-const COOKIE_AGE_S: i64 = 365 * 86_400;
+const COOKIE_AGE_S: i64 = 365 * DAY_S;
 
 /// None for the setting of the system.
 pub fn theme(headers: &HeaderMap) -> Option<&'static str> {

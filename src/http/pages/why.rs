@@ -11,6 +11,7 @@ use crate::message::query::{self, Query};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use chrono_flow_interface::OccurrenceQuery;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{JobId, RunState};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui as ui;
@@ -23,7 +24,7 @@ const NAMES_MAX: u32 = 500;
 const SIMILAR_MAX: usize = 3;
 /// The number and the greatest age of the listed skipped runs.
 const SKIPS_MAX: u32 = 6;
-const SKIPS_MS: i64 = 7 * 86_400_000;
+const SKIPS_MS: i64 = 7 * DAY_MS;
 
 /// `GET /ui/why`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {

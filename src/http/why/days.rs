@@ -7,15 +7,16 @@ use jiff::tz::TimeZone;
 use chrono_flow_api::views::calendars::{BackfillOffer, exceptions};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::input::times;
-use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
+use chrono_flow_model::limits::MOVE_DAYS_MAX;
 use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::schedule::{Agenda, Entry};
 use chrono_flow_model::text::capital;
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::time::{DAY_MS, MINUTE_MS};
 use chrono_flow_model::{CalendarRevision, Date, Job, Reason, Run, RunState, UnixMs};
 
-use super::facts::{Facts, MINUTE_MS};
+use super::facts::Facts;
 
 /// No move is longer, and no gap between business days of the same number.
 const REACH_MS: i64 = (MOVE_DAYS_MAX as i64 + 7) * DAY_MS;

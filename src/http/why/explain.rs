@@ -4,10 +4,11 @@ use chrono_flow_api::views::jobs::{CLOCK_CHANGE_MS, in_words, is_affected};
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::rights::invitation::allow;
 use chrono_flow_model::schedule::{self, Agenda, JobFires};
+use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{Job, JobSpec, RunState, Trigger, UnixMs, WorkerInfo};
 
 use super::days::{explain_days, explain_left_out, explain_neighbors};
-use super::facts::{Facts, MINUTE_MS, Present, job_of};
+use super::facts::{Facts, Present, job_of};
 use super::flow::{explain_absent_step, explain_deleted_links, parents};
 use super::occurrence::explain_occurrence;
 use super::pause::{explain_folder_pause, who_paused};

@@ -7,13 +7,11 @@ use chrono_flow_api::views::jobs::timers::{TimerQueueView, TimerView};
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{
     AuditRecord, CalendarRevision, Job, JobFlow, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, RunId, Trigger, UnixMs,
     WorkerInfo,
 };
-
-/// An instant without seconds stands for its whole minute.
-pub const MINUTE_MS: i64 = 60_000;
 
 /// The caller begins with [`Facts::new`], and adds the other facts where they matter.
 #[derive(Default)]

@@ -18,5 +18,5 @@ mod run;
 mod timers;
 
 pub use explain::explain;
-pub use facts::{Facts, LacksValues, MINUTE_MS, Present, Timers, job_of};
+pub use facts::{Facts, LacksValues, Present, Timers, job_of};
 pub use occurrence::is_worth_resuming;

@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::time::DAY_MS;
 use crate::{Misfit, Revision, UnixMs, limits};
 
 use super::date::{Date, Weekday};
@@ -111,7 +112,7 @@ impl Calendar {
 
     /// Names the entries that have no effect.
     pub fn warnings(&self) -> Vec<String> {
-        let windows = self.windows.iter().map(|window| Date((window.until - 1).0.div_euclid(limits::DAY_MS) as i32));
+        let windows = self.windows.iter().map(|window| Date((window.until - 1).0.div_euclid(DAY_MS) as i32));
         let late = self.closed.keys().chain(&self.open).copied().chain(windows).filter(|date| !self.covers(*date)).min();
         let both = self.open.iter().find(|date| self.closed.contains_key(date));
         let warnings = [

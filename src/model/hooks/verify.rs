@@ -7,6 +7,7 @@ use strum::VariantArray;
 
 use crate::jobs::request::signature;
 use crate::notifications::target::read_key;
+use crate::time::SECOND_MS;
 use crate::variants::variants;
 use crate::{Misfit, UnixMs};
 
@@ -130,7 +131,7 @@ fn check_standard(key: &str, call: &Call, now: UnixMs) -> Result<(), String> {
     let seconds: i64 = standard_header(call, signature::TIMESTAMP)?.parse().map_err(|_| "its timestamp is not a number of seconds")?;
     let signatures = standard_header(call, signature::SIGNATURE)?;
     check_signature(read_key(key).is_some_and(|key| signature::verifies(&key, id, seconds, &call.body, signatures)))?;
-    match seconds.abs_diff(now.0 / 1_000) {
+    match seconds.abs_diff(now.0 / SECOND_MS) {
         ..=TOLERANCE_S => Ok(()),
         off => Err(format!("its signature is right, but its timestamp is {off} s off; allowed: {TOLERANCE_S} s")),
     }

@@ -1,5 +1,7 @@
 //! Reads numbers, durations such as `1h30m`, and sizes such as `512M`.
 
+use crate::time::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
+
 /// The unit of a number. A number without a unit has this one.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Unit {
@@ -9,8 +11,6 @@ pub enum Unit {
     Days,
     Bytes,
 }
-
-const DAY_MS: i64 = 86_400_000;
 
 impl Unit {
     /// The end of a field's name tells its unit.
@@ -47,7 +47,7 @@ impl Unit {
         whole(text).or_else(|| match self {
             Unit::Count => None,
             Unit::Milliseconds => in_steps_of(1),
-            Unit::Seconds => in_steps_of(1_000),
+            Unit::Seconds => in_steps_of(SECOND_MS),
             Unit::Days => in_steps_of(DAY_MS),
             Unit::Bytes => size(text),
         })
@@ -59,7 +59,7 @@ impl Unit {
             Unit::Count => None,
             Unit::Milliseconds => show_duration(number),
             Unit::Seconds if number == 0 => Some("0 s".to_owned()),
-            Unit::Seconds => number.checked_mul(1_000).and_then(show_duration),
+            Unit::Seconds => number.checked_mul(SECOND_MS).and_then(show_duration),
             Unit::Days => number.checked_mul(DAY_MS).and_then(show_duration),
             Unit::Bytes => show_size(number),
         };
@@ -69,7 +69,8 @@ impl Unit {
 
 fn show_duration(ms: i64) -> Option<String> {
     let days = if ms / DAY_MS == 1 { "day" } else { "days" };
-    let parts = [(ms / DAY_MS, days), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min"), (ms / 1_000 % 60, "s"), (ms % 1_000, "ms")];
+    let parts =
+        [(ms / DAY_MS, days), (ms / HOUR_MS % 24, "h"), (ms / MINUTE_MS % 60, "min"), (ms / SECOND_MS % 60, "s"), (ms % SECOND_MS, "ms")];
     let parts: Vec<String> = parts.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect();
     (ms > 0).then(|| parts.join(" "))
 }
@@ -109,9 +110,9 @@ pub fn duration_ms(text: &str) -> Option<i64> {
         let unit_ms = match unit.to_lowercase().as_str() {
             "w" | "week" | "weeks" => 7 * DAY_MS,
             "d" | "day" | "days" => DAY_MS,
-            "h" | "hr" | "hrs" | "hour" | "hours" => 3_600_000,
-            "m" | "min" | "mins" | "minute" | "minutes" => 60_000,
-            "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
+            "h" | "hr" | "hrs" | "hour" | "hours" => HOUR_MS,
+            "m" | "min" | "mins" | "minute" | "minutes" => MINUTE_MS,
+            "s" | "sec" | "secs" | "second" | "seconds" => SECOND_MS,
             "ms" => 1,
             _ => return None,
         };

@@ -10,6 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::time::{SECOND_MS, secs_to_ms};
 use crate::{Container, Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
 
 use super::parameters::{ParameterRules, Parameters};
@@ -87,7 +88,7 @@ impl Retry {
     pub fn backoff_ms(&self, attempt: u32) -> i64 {
         let doublings = attempt.saturating_sub(2).min(31);
         let wait_s = (u64::from(self.backoff_s) << doublings).min(u64::from(self.max_backoff_s));
-        wait_s as i64 * 1000
+        wait_s as i64 * SECOND_MS
     }
 }
 
@@ -452,7 +453,7 @@ impl JobSpec {
     }
 
     pub fn kill_grace_ms(&self) -> u64 {
-        u64::from(self.kill_grace_s) * 1000
+        secs_to_ms(self.kill_grace_s) as u64
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::json;
 use strum::VariantArray;
 
 use crate::runs::ending;
+use crate::time::{DAY_MS, secs_to_ms};
 use crate::variants::variants;
 use crate::{Reason, Run, RunId, RunState, TimeOfDay, Trigger, UnixMs, limits};
 
@@ -16,7 +17,7 @@ use crate::{Reason, Run, RunId, RunState, TimeOfDay, Trigger, UnixMs, limits};
 const HUNG_SKIPS_MIN: u64 = 2;
 const HUNG_MS_MIN: i64 = 300_000;
 /// No run is open for this long: 1,000 years.
-const NEVER_MS: i64 = 365_000 * 86_400_000;
+const NEVER_MS: i64 = 365_000 * DAY_MS;
 
 /// An event that can send a notification.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
@@ -141,7 +142,7 @@ impl Rule {
             let timed = timed.into_iter().filter(|(event, after_s)| after_s.is_some() || has_deadline && *event == Event::Overdue);
             [Event::Failure, Event::Recovery, Event::Missed].into_iter().chain(timed.map(|(event, _)| event)).collect()
         });
-        let ms = |after_s: Option<u32>, default_s: u32| i64::from(after_s.unwrap_or(default_s)) * 1_000;
+        let ms = |after_s: Option<u32>, default_s: u32| secs_to_ms(after_s.unwrap_or(default_s));
         (!to.is_empty() && !on.is_empty()).then(|| Rule {
             to,
             folder: folder.map(Into::into),
@@ -150,7 +151,7 @@ impl Rule {
             late_after_ms: ms(late, limits::LATE_AFTER_S_DEFAULT),
             long_running_after_ms: ms(long_running, limits::LONG_RUNNING_AFTER_S_DEFAULT),
             overdue_after_ms: if has_deadline && overdue.is_none() { NEVER_MS } else { ms(overdue, limits::OVERDUE_AFTER_S_DEFAULT) },
-            remind_after_ms: first(|layer| layer.remind_after_s).map(|after_s| i64::from(after_s) * 1_000),
+            remind_after_ms: first(|layer| layer.remind_after_s).map(secs_to_ms),
         })
     }
 

@@ -1,6 +1,7 @@
 //! The one wording of how a run ended: as a sentence, or as a note beside its state. Pure.
 
 use crate::text::capital;
+use crate::time::{HOUR_MS, MINUTE_MS, SECOND_MS, ms_to_secs_f64};
 use crate::{Cause, ErrorDetail, OccurrenceResult, Reason, Run, RunState, Trigger, UnixMs, Verdict};
 
 pub fn sentence(run: &Run) -> String {
@@ -174,9 +175,9 @@ pub fn size(bytes: u64) -> String {
 pub fn span(ms: i64) -> String {
     let ms = ms.max(0);
     match ms {
-        ..1_000 => format!("{ms} ms"),
-        1_000..60_000 => format!("{:.1} s", ms as f64 / 1_000.0),
-        60_000..3_600_000 => format!("{} min {} s", ms / 60_000, ms / 1_000 % 60),
-        _ => format!("{} h {} min", ms / 3_600_000, ms / 60_000 % 60),
+        ..SECOND_MS => format!("{ms} ms"),
+        SECOND_MS..MINUTE_MS => format!("{:.1} s", ms_to_secs_f64(ms)),
+        MINUTE_MS..HOUR_MS => format!("{} min {} s", ms / MINUTE_MS, ms / SECOND_MS % 60),
+        _ => format!("{} h {} min", ms / HOUR_MS, ms / MINUTE_MS % 60),
     }
 }

@@ -11,9 +11,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::UnixMs;
+use crate::time::{DAY_S, MINUTE_S, SECOND_MS};
 
 use super::resolve::Clock;
-use super::step::{DAY_S, MINUTE_S};
 use super::zone::{CYCLE_S, LAST_S, REPEATS_FROM_S, Stretch, Zone};
 use super::{Schedule, second};
 
@@ -118,7 +118,7 @@ fn named(readings: &[i64], from: i64) -> String {
 
 /// Formats a reading as `02:30`. Adds the seconds if they are not 0, and the day if it differs from that of `other`.
 fn time(reading: i64, other: i64) -> String {
-    let form = match (reading % 60 == 0, reading.div_euclid(DAY_S) == other.div_euclid(DAY_S)) {
+    let form = match (reading % MINUTE_S == 0, reading.div_euclid(DAY_S) == other.div_euclid(DAY_S)) {
         (true, true) => "%H:%M",
         (false, true) => "%H:%M:%S",
         (true, false) => "%H:%M on %-d %B",
@@ -150,7 +150,7 @@ impl ZoneRules {
     /// By how much the clock of this program is ahead of these rules at an instant. 0 if that is unknown.
     pub fn jump_ms(&self, name: &str, at: UnixMs) -> i64 {
         let old = self.offsets.iter().rfind(|(from, _)| *from <= at).filter(|_| at <= self.until);
-        old.zip(Zone::named(name)).map_or(0, |((_, old), zone)| (zone.stretch_at(second(at)).offset - old) * 1000)
+        old.zip(Zone::named(name)).map_or(0, |((_, old), zone)| (zone.stretch_at(second(at)).offset - old) * SECOND_MS)
     }
 }
 

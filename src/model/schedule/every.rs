@@ -5,11 +5,12 @@
 //! independent of time zones and daylight-saving time. The milliseconds of the anchor are kept.
 
 use crate::UnixMs;
+use crate::time::{DAY_S, SECOND_MS};
 
 use super::error::{Part, Piece, ScheduleError};
 
 /// The longest period, about 100 years. Longer ones are probably mistakes.
-const PERIOD_S_MAX: i64 = 36_525 * 86_400;
+const PERIOD_S_MAX: i64 = 36_525 * DAY_S;
 
 /// A period that is longer than the whole calendar.
 const ONCE_MS: i64 = 1_000_000_000_000_000;
@@ -49,7 +50,7 @@ pub(super) fn parse(word: Piece<'_>, period: Piece<'_>, anchor_ms: i64) -> Resul
     }
     match total_s {
         0 => Err(period.error(Part::Period, ALLOWED)),
-        _ => Ok(Every { anchor_ms, period_ms: total_s * 1000 }),
+        _ => Ok(Every { anchor_ms, period_ms: total_s * SECOND_MS }),
     }
 }
 
@@ -69,7 +70,7 @@ impl Every {
     }
 
     pub(super) fn period_s(&self) -> i64 {
-        self.period_ms / 1000
+        self.period_ms / SECOND_MS
     }
 
     /// How many fires there are up to an instant.

@@ -40,6 +40,7 @@ mod zone;
 use std::sync::Arc;
 
 use crate::jobs::spec_text::has_separators;
+use crate::time::{DAY_S, SECOND_MS};
 use crate::{Date, JobSpec, TimeOfDay, UnixMs};
 
 pub use calendar::{Agenda, Due, Entry};
@@ -89,7 +90,7 @@ impl LocalClock {
     }
 
     pub fn date(self, at: UnixMs) -> Date {
-        Date(self.reading_s(at).div_euclid(86_400) as i32)
+        Date(self.reading_s(at).div_euclid(DAY_S) as i32)
     }
 
     /// Date and time without the zone, such as `2026-12-18 02:00`. It has seconds unless they are 0.
@@ -233,7 +234,7 @@ impl Schedule {
 
     /// Whether any fire can have a twin `shift_ms` later.
     fn may_repeat(&self, shift_ms: i64) -> bool {
-        if let Kind::Every(every) = &self.kind { shift_ms % (every.period_s() * 1000) == 0 } else { true }
+        if let Kind::Every(every) = &self.kind { shift_ms % (every.period_s() * SECOND_MS) == 0 } else { true }
     }
 
     /// The same schedule, in which `@every` also fires before its anchor.
@@ -285,5 +286,5 @@ impl Schedule {
 
 /// The whole second at or before an instant. Fires are whole seconds, so this does not change which fires are in `(after, to]`.
 fn second(instant: UnixMs) -> i64 {
-    instant.0.div_euclid(1000)
+    instant.0.div_euclid(SECOND_MS)
 }

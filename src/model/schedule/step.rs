@@ -6,9 +6,7 @@
 use chrono::{DateTime, Datelike, Utc};
 use saffron::Cron;
 
-pub(super) const MINUTE_S: i64 = 60;
-pub(super) const HOUR_S: i64 = 3_600;
-pub(super) const DAY_S: i64 = 86_400;
+use crate::time::{DAY_S, HOUR_S, MINUTE_S};
 
 /// The Gregorian calendar repeats every 400 years, including the days of the week.
 pub(super) const CYCLE_DAYS: i64 = 146_097;

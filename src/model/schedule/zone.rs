@@ -15,13 +15,14 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde::{Deserialize, Serialize};
 
 use crate::UnixMs;
+use crate::time::{DAY_S, SECOND_MS};
 
 use super::error::{Part, Piece, ScheduleError};
-use super::step::{CYCLE_DAYS, DAY_S};
+use super::step::CYCLE_DAYS;
 
 /// The ends of the calendar, in seconds since 1970. All fires are in between.
-pub(super) const FIRST_S: i64 = UnixMs::MIN.0 / 1000;
-pub(super) const LAST_S: i64 = UnixMs::MAX.0 / 1000;
+pub(super) const FIRST_S: i64 = UnixMs::MIN.0 / SECOND_MS;
+pub(super) const LAST_S: i64 = UnixMs::MAX.0 / SECOND_MS;
 
 /// Later than every instant and every clock reading.
 const NEVER_S: i64 = LAST_S + 1000 * DAY_S;

@@ -1,14 +1,17 @@
 //! Instants: whole milliseconds since 1970. In text, RFC 3339 in UTC.
 //!
-//! `of_day` has the times without a date and a zone.
+//! `of_day` has the times without a date and a zone. `units` converts between units of time.
 
 pub(crate) mod of_day;
+mod units;
 
 use std::fmt;
 use std::ops::{Add, Sub};
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+pub use units::{DAY_MS, DAY_S, HOUR_MS, HOUR_S, MILLISECOND_US, MINUTE_MS, MINUTE_S, SECOND_MS, ms_to_secs_f64, secs_to_ms};
 
 /// Milliseconds since 1970-01-01T00:00:00Z. In JSON, a text in RFC 3339 and UTC. In binary formats, an integer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -21,7 +24,7 @@ impl UnixMs {
     pub const MAX: UnixMs = UnixMs(253_402_207_200_000);
 
     pub const fn from_secs(secs: i64) -> UnixMs {
-        UnixMs(secs.saturating_mul(1000))
+        UnixMs(secs.saturating_mul(SECOND_MS))
     }
 
     /// This instant plus `ms` milliseconds. Stops at the limits of the integer.
@@ -30,7 +33,7 @@ impl UnixMs {
     }
 
     pub const fn plus_secs(self, secs: i64) -> UnixMs {
-        UnixMs(self.0.saturating_add(secs.saturating_mul(1000)))
+        UnixMs(self.0.saturating_add(secs.saturating_mul(SECOND_MS)))
     }
 
     /// Milliseconds from `earlier` to this instant. Negative if this one is earlier.

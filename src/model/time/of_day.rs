@@ -7,6 +7,8 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+use super::units::{DAY_S, HOUR_S, MINUTE_S};
+
 /// As text, such as 06:00 or 06:00:30.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TimeOfDay {
@@ -25,8 +27,8 @@ impl TimeOfDay {
 
     /// The time that is this long after a midnight.
     pub fn after_midnight(seconds: i64) -> TimeOfDay {
-        let of_day = seconds.rem_euclid(86_400);
-        TimeOfDay { hour: (of_day / 3_600) as u8, minute: (of_day / 60 % 60) as u8, second: (of_day % 60) as u8 }
+        let of_day = seconds.rem_euclid(DAY_S);
+        TimeOfDay { hour: (of_day / HOUR_S) as u8, minute: (of_day / MINUTE_S % 60) as u8, second: (of_day % 60) as u8 }
     }
 
     /// The seconds between two times, by the shorter way round the clock.

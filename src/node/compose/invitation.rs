@@ -11,12 +11,13 @@ use crate::config::{SecretConfig, WorkerConfig};
 use crate::node::setup::host_name;
 use chrono_flow_driver::EngineHandle;
 use chrono_flow_interface::{ClockApi, ClusterApi, EngineError, Requester, WorkersApi};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Invitation, WorkerId};
 use chrono_flow_platform::os::new_file::NewFile;
 
 const WORKERS: &str = "worker-*";
 const USES: u32 = 1_000;
-const VALID_MS: i64 = 3_650 * 86_400_000;
+const VALID_MS: i64 = 3_650 * DAY_MS;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 

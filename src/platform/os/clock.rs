@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::os::lock::Locked;
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::time::SECOND_MS;
 
 #[cfg(target_os = "linux")]
 const BOOTTIME: ClockId = ClockId::Boottime;
@@ -55,7 +56,7 @@ pub struct Clock(Option<Arc<Mutex<Moment>>>);
 pub fn until_beat_ms(boot_ms: i64, pause_ms: i64) -> i64 {
     // A timer may ring a little before its beat.
     let end = boot_ms + 20 + pause_ms.max(1_000);
-    end - end.rem_euclid(1_000) - boot_ms
+    end - end.rem_euclid(SECOND_MS) - boot_ms
 }
 
 impl Clock {

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::os::clock;
 use chrono_flow_model::text::visible;
+use chrono_flow_model::time::SECOND_MS;
 
 use super::targets::PublicTargets;
 
@@ -106,8 +107,8 @@ struct Stamp(i64);
 
 impl std::fmt::Display for Stamp {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let whole = chrono_flow_model::UnixMs(self.0 - self.0.rem_euclid(1000)).to_string();
-        write!(f, "{}.{:03}Z", whole.trim_end_matches('Z'), self.0.rem_euclid(1000))
+        let whole = chrono_flow_model::UnixMs(self.0 - self.0.rem_euclid(SECOND_MS)).to_string();
+        write!(f, "{}.{:03}Z", whole.trim_end_matches('Z'), self.0.rem_euclid(SECOND_MS))
     }
 }
 

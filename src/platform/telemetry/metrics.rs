@@ -12,6 +12,7 @@ use prometheus::{
 };
 
 use chrono_flow_model::hooks::CallResult;
+use chrono_flow_model::time::ms_to_secs_f64;
 use chrono_flow_model::{Reason, RunState};
 
 const START_DELAY_S: [f64; 13] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 15.0, 30.0, 60.0, 300.0];
@@ -166,5 +167,5 @@ pub fn request_answered(method: &str, route: &str, status: u16, took: Duration) 
 }
 
 fn seconds(ms: i64) -> f64 {
-    ms.max(0) as f64 / 1_000.0
+    ms_to_secs_f64(ms.max(0))
 }

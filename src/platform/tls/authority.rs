@@ -28,8 +28,10 @@ use rcgen::{
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, TrustAnchor};
 use sha2::Sha256;
 
+use chrono_flow_model::time::DAY_S;
+
 /// How long a certificate of the API is valid. Browsers refuse longer ones from an imported authority.
-const API_LIFE: Duration = Duration::from_secs(90 * 86_400);
+const API_LIFE: Duration = Duration::from_secs(90 * DAY_S as u64);
 /// How far its validity begins in the past, for clients whose clocks are behind.
 const API_LEEWAY: Duration = Duration::from_secs(86_400);
 const NODES: &str = "Chrono-Flow nodes";

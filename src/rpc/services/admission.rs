@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use chrono_flow_model::time::DAY_S;
 use chrono_flow_platform::tls::authority::NodeKey;
 
 use super::wire::{Refusal, if_present};
@@ -13,7 +14,7 @@ use super::wire::{Refusal, if_present};
 /// Maximum size of a frame. Small, because the caller may be unknown, but it has room for the labels of an invitation.
 pub const ADMISSION_BYTES_MAX: usize = 128 * 1024;
 /// How long the certificate of an invited worker is valid.
-const LIFE: Duration = Duration::from_secs(30 * 86_400);
+const LIFE: Duration = Duration::from_secs(30 * DAY_S as u64);
 
 /// The service of a controller for workers that show an invitation or need their next certificate.
 #[tarpc::service]

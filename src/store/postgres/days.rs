@@ -21,6 +21,7 @@ use tokio_postgres::error::SqlState;
 use uuid::Uuid;
 
 use crate::StoreError;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{RunId, UnixMs};
 
 use super::connection::connect::Session;
@@ -28,7 +29,6 @@ use super::connection::error::{Fault, Outcome};
 use super::connection::statement::{Values, execute, query};
 use super::sql::sql;
 
-const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 /// The day for runs of backfills and their output, and for output if the run's id contains no time. Queries have it as a number.
 pub(super) const UNDATED: i32 = i32::MIN;
 /// The advisory lock for creating and dropping partitions: "CrFl" and 2.

@@ -8,8 +8,8 @@ use crate::time::Clock;
 use crate::widgets::{icon, number, plural, query_value};
 use chrono_flow_api::views::jobs::plan::{Peak, Plan};
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::time::MINUTE_MS;
 
-const MINUTE_MS: i64 = 60_000;
 /// A column for each minute would be narrower than a pixel.
 const COLUMN_MINUTES: i64 = 15;
 

@@ -11,6 +11,7 @@ use crate::output::mask;
 use crate::runs::{ContainerEnd, Ending};
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::time::{SECOND_MS, secs_to_ms};
 
 use super::service::{Exited, Interruption, State};
 
@@ -136,7 +137,7 @@ impl Course {
         if !matches!(self.state, State::Pending(_) | State::Hopeless(_) | State::Created | State::Running { .. }) {
             return None;
         }
-        let grace_ms = order.map_or(ms(self.limits.kill_grace_s), |order| order.grace_ms as i64);
+        let grace_ms = order.map_or(secs_to_ms(self.limits.kill_grace_s), |order| order.grace_ms as i64);
         let cause = order.map(|order| Cause::Ending(order.why)).or_else(|| self.own_cause(now));
         self.events.halt = self.events.halt.take().or(cause.map(|cause| Halt { cause, kill_at: now + grace_ms }));
         let halt = self.events.halt.as_mut();
@@ -163,10 +164,10 @@ impl Course {
     fn own_cause(&self, now: UnixMs) -> Option<Cause> {
         match &self.state {
             State::Hopeless(why) => Some(Cause::NoStart(why.clone())),
-            State::Pending(why) if now.since(self.events.due_at) >= self.limits.start_s as i64 * 1000 => {
+            State::Pending(why) if now.since(self.events.due_at) >= self.limits.start_s as i64 * SECOND_MS => {
                 Some(Cause::NoStart(too_slow(self.limits.start_s, why)))
             }
-            State::Running { .. } if now.since(self.events.started_at?) >= ms(self.limits.timeout_s?) => {
+            State::Running { .. } if now.since(self.events.started_at?) >= secs_to_ms(self.limits.timeout_s?) => {
                 Some(Cause::Ending(Ending::TimedOut))
             }
             _ => None,
@@ -194,7 +195,7 @@ impl Course {
     fn doubt(&self) -> Option<(UnixMs, String)> {
         let why = match &self.state {
             State::Unknown(why) => return Some((self.since, why.clone())),
-            State::Terminating(why) => return Some((self.since + ms(self.limits.kill_grace_s) + EFFECT_MS, why.clone())),
+            State::Terminating(why) => return Some((self.since + secs_to_ms(self.limits.kill_grace_s) + EFFECT_MS, why.clone())),
             State::Created => return Some((self.since + EFFECT_MS, "its container can't be removed".into())),
             _ => "its container was told to stop, but its end is not confirmed".into(),
         };
@@ -204,7 +205,9 @@ impl Course {
     /// The reason why the run does not start, or does not end.
     pub fn wait(&self, now: UnixMs) -> Option<String> {
         match (self.doubt().filter(|(since, _)| now >= *since), &self.state) {
-            (Some((since, why)), _) => Some(format!("{why}. Without news, it counts as lost at {}", since + ms(self.limits.lost_after_s))),
+            (Some((since, why)), _) => {
+                Some(format!("{why}. Without news, it counts as lost at {}", since + secs_to_ms(self.limits.lost_after_s)))
+            }
             (None, State::Pending(why) | State::Hopeless(why)) => Some(why.clone()),
             (None, _) => None,
         }
@@ -219,7 +222,7 @@ impl Course {
     }
 
     pub fn is_over(&self, now: UnixMs) -> bool {
-        let wait_ms = if self.is_given_up || mutation::is(Mutation::EndsWithoutProof) { 0 } else { ms(self.limits.lost_after_s) };
+        let wait_ms = if self.is_given_up || mutation::is(Mutation::EndsWithoutProof) { 0 } else { secs_to_ms(self.limits.lost_after_s) };
         self.has_proof() || self.doubt().is_some_and(|(since, _)| now >= since + wait_ms)
     }
 
@@ -247,7 +250,7 @@ impl Course {
         let started_at = self.events.started_at.unwrap_or(now);
         let at = (started_at + exited.finished_at.since(exited.started_at).max(0)).min(now);
         // The back end was silent, so the worker did not see that the command had ended in time.
-        let was_in_time = !self.has_sigterm && self.limits.timeout_s.is_some_and(|timeout_s| at.since(started_at) < ms(timeout_s));
+        let was_in_time = !self.has_sigterm && self.limits.timeout_s.is_some_and(|timeout_s| at.since(started_at) < secs_to_ms(timeout_s));
         let cause = cause.filter(|cause| match cause {
             Cause::Ending(Ending::TimedOut) if was_in_time => false,
             Cause::Ending(_) => self.disturbances > 0,
@@ -269,8 +272,4 @@ impl Course {
         });
         ContainerEnd { exit_code: Some(exited.code), values: Some(values), image: exited.image_digest.clone(), ..end }
     }
-}
-
-fn ms(seconds: u32) -> i64 {
-    i64::from(seconds) * 1000
 }

@@ -25,6 +25,7 @@ use tokio::sync::Semaphore;
 
 use crate::users::{User, Users};
 use chrono_flow_model::containers::{Backend, ContainerRules, Mount, OWN_DIR};
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{Stream, UnixMs, failpoint};
 use chrono_flow_platform::os::clock;
 
@@ -164,7 +165,7 @@ impl Service for Docker {
         if self.rules.backend != Backend::Docker || self.socket.ask(api.info()).await?.live_restore_enabled != Some(true) {
             return Ok(false);
         }
-        let until = format!("{}.{:03}", since.0 / 1000, since.0 % 1000);
+        let until = format!("{}.{:03}", since.0 / SECOND_MS, since.0 % SECOND_MS);
         let mut earlier = api.events(Some(EventsOptions { since: Some("1".into()), until: Some(until), ..Default::default() })).boxed();
         Ok(!matches!(self.socket.ask(earlier.try_next()).await, Ok(Some(_))))
     }

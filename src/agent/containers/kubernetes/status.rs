@@ -6,6 +6,7 @@ use crate::containers::registry::{self, PullFailure};
 use crate::containers::service::{Exited, Interruption, State};
 use crate::runs::Limit;
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::time::SECOND_MS;
 
 /// The annotation with the name of the job's container. A webhook may put another one first.
 pub const CONTAINER_ANNOTATION: &str = "chrono-flow/container";
@@ -123,7 +124,7 @@ fn exited(pod: &Value, own: &Value, started_at: UnixMs) -> Exited {
 
 fn interruption(pod: &Value, end: &Value, finished_at: UnixMs) -> Option<Interruption> {
     let status = &pod["status"];
-    let ms = |seconds: &Value| seconds.as_i64().unwrap_or(0) * 1000;
+    let ms = |seconds: &Value| seconds.as_i64().unwrap_or(0) * SECOND_MS;
     // With a sidecar, the Pod can be ended long after the job's container.
     let has_met = |at: Option<UnixMs>| at.is_some_and(|at| finished_at + CLOCK_MARGIN_MS >= at);
     let deleted_at = time(&pod["metadata"]["deletionTimestamp"]).map(|at| at - ms(&pod["metadata"]["deletionGracePeriodSeconds"]));

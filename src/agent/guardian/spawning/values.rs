@@ -22,6 +22,7 @@ use crate::output::mask;
 use crate::users::User;
 use chrono_flow_model::flows::values::VALUES_VARIABLE;
 use chrono_flow_model::limits::VALUES_BYTES_MAX;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{EnvValue, Usage, Values};
 use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 
@@ -97,7 +98,7 @@ impl ValueFiles {
 
     /// Chooses the path for the values of a run.
     pub fn plan(&mut self, order: &SpawnOrder<'_>, user: Option<&User>, scripts: &Scripts) -> io::Result<ValuesPlan> {
-        let (owner, now_s) = (user.map(|user| (user.uid, user.gid)), Moment::now().wall.0 / 1000);
+        let (owner, now_s) = (user.map(|user| (user.uid, user.gid)), Moment::now().wall.0 / SECOND_MS);
         let (dir, new_dir) = match self.take_idle(owner, now_s, scripts) {
             Some(dir) => (dir, None),
             None => {

@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 use chrono_flow_model::flows::member::{SHARD_VARIABLE, SHARDS_VARIABLE};
 use chrono_flow_model::jobs::request::signature;
 use chrono_flow_model::jobs::request::{KEY_HEADER, KEY_VARIABLE};
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{HttpRequest, Method, UnixMs};
 use chrono_flow_platform::net::Request;
 
@@ -64,7 +65,7 @@ fn signed(request: Request, key: &[u8], now: UnixMs) -> Result<Request> {
     let is_valid = |id: &&str| !id.is_empty() && !id.contains('.');
     let id = request.headers.get(signature::ID).and_then(|id| id.to_str().ok()).map(str::trim).filter(is_valid);
     let id = id.context("the header `webhook-id` is not valid; allowed: ASCII text without `.`")?;
-    let seconds = now.0.div_euclid(1_000);
+    let seconds = now.0.div_euclid(SECOND_MS);
     let value = signature::sign(key, id, seconds, &request.body);
     Ok(request.header(signature::TIMESTAMP, &seconds.to_string())?.header(signature::SIGNATURE, &value)?)
 }

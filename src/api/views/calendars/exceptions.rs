@@ -4,8 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::views::open::Open;
-use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
+use chrono_flow_model::limits::MOVE_DAYS_MAX;
 use chrono_flow_model::schedule::{Agenda, Entry};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Move, Reason, UnixMs};
 
 /// A run that moves, or consecutive runs that are skipped.

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use chrono_flow_model::schedule::{self, Agenda, ClockChange, Entry};
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{Job, JobId, JobSpec, Occurrence, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits};
 
 pub use self::folders::{FolderChanged, FolderListed};
@@ -30,7 +31,7 @@ use crate::warnings::times::of_schedule;
 const CLOCK_CHANGES: usize = 2;
 const CLOCK_CHANGES_SEARCHED: usize = 6;
 /// A clock change affects the runs within this time of it.
-pub const CLOCK_CHANGE_MS: i64 = 2 * 3_600_000;
+pub const CLOCK_CHANGE_MS: i64 = 2 * HOUR_MS;
 
 /// A job with its state.
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -9,12 +9,13 @@ use ical::tree::line::IcalLine;
 
 use chrono_flow_model::input::encoding::Text;
 use chrono_flow_model::input::words;
+use chrono_flow_model::time::{DAY_S, HOUR_S, MINUTE_S, SECOND_MS};
 use chrono_flow_model::{Date, UnixMs};
 
 use super::components::{self, Component, parameter};
 use super::found::{Entry, Flaw, Found, Sort, one_line, quoted};
 use super::groups::Tag;
-use super::zones::{DAY_S, Stamp, Zones};
+use super::zones::{Stamp, Zones};
 
 /// The most repetitions, exceptions and days in one file, including those that are left out.
 const STEPS_MAX: i64 = 1_000_000;
@@ -254,7 +255,7 @@ impl Reader<'_, '_> {
             return Ok(());
         }
         let until_s = self.zones.instant_s(clock, from_s + length.local_s)? + length.exact_s;
-        self.found.add_window(name, UnixMs(self.zones.instant_s(clock, from_s)? * 1_000), UnixMs(until_s * 1_000))
+        self.found.add_window(name, UnixMs(self.zones.instant_s(clock, from_s)? * SECOND_MS), UnixMs(until_s * SECOND_MS))
     }
 }
 
@@ -262,7 +263,7 @@ fn duration(text: &str) -> Result<Length, String> {
     let span = jiff::fmt::temporal::SpanParser::new().parse_span(text.trim().trim_end_matches('T')).ok();
     let span = span.filter(|span| !span.is_negative() && span.get_years() == 0 && span.get_months() == 0);
     let span = span.ok_or_else(|| format!("{} is not a duration such as P2D or PT90M", quoted(text)))?;
-    let exact_s = i64::from(span.get_hours()) * 3_600 + span.get_minutes() * 60 + span.get_seconds();
+    let exact_s = i64::from(span.get_hours()) * HOUR_S + span.get_minutes() * MINUTE_S + span.get_seconds();
     Ok(Length { local_s: i64::from(span.get_weeks() * 7 + span.get_days()) * DAY_S, exact_s })
 }
 

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::tz::TimeZone;
 
 use chrono_flow_model::input::dates::DateOrder;
-use chrono_flow_model::limits::{CALENDAR_DATES_MAX, CALENDAR_WINDOWS_MAX, DAY_MS, NAME_CHARS_MAX};
+use chrono_flow_model::limits::{CALENDAR_DATES_MAX, CALENDAR_WINDOWS_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::text::cut;
 use chrono_flow_model::text::lists::some_of;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Calendar, Code, Date, UnixMs, Warning, Window};
 
 use super::groups::{Groups, Tag};

@@ -11,8 +11,9 @@ use jiff::tz::TimeZone;
 use super::components::{Component, parameter};
 use super::found::quoted;
 
-pub const DAY_S: i64 = 86_400;
-const OFFSET_MAX_S: i64 = 14 * 3_600;
+use chrono_flow_model::time::{DAY_S, HOUR_S};
+
+const OFFSET_MAX_S: i64 = 14 * HOUR_S;
 const UTC: &str = "UTC";
 
 /// A date or a time, as the file has it.

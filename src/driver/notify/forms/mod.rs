@@ -14,6 +14,7 @@ use url::Url;
 
 use chrono_flow_model::jobs::request::signature;
 use chrono_flow_model::notifications::target::read_key;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{TargetKind, UnixMs};
 
 use super::letter::Letter;
@@ -40,7 +41,7 @@ pub fn post(kind: TargetKind, url: Option<&str>, key: Option<&str>, letter: &Let
 
 fn webhook(url: &str, key: Option<&str>, letter: &Letter, now: UnixMs) -> Result<Post, String> {
     let mut post = Post::json(url, &json!({"type": letter.kind, "timestamp": letter.at, "data": letter}));
-    let (id, seconds) = (letter.id.to_string(), now.0.div_euclid(1_000));
+    let (id, seconds) = (letter.id.to_string(), now.0.div_euclid(SECOND_MS));
     post.headers.extend([(signature::ID, id.clone()), (signature::TIMESTAMP, seconds.to_string())]);
     if let Some(key) = key {
         post.headers.push((signature::SIGNATURE, sign(key, &id, seconds, &post.body)?));

@@ -12,9 +12,10 @@ use chrono_flow_engine::query::search::as_it_fires;
 use chrono_flow_interface::{CalendarChange, CalendarEffects, CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::jobs::folder::is_path;
-use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX, NAME_CHARS_MAX};
+use chrono_flow_model::limits::{MOVE_DAYS_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
 use chrono_flow_model::settings::{CALENDAR, SKIP};
+use chrono_flow_model::time::{DAY_MS, SECOND_MS};
 use chrono_flow_model::{
     AuditObject, Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, ErrorCode, Job, JobId, RunId, SkipOrder,
     UnixMs,
@@ -155,7 +156,7 @@ fn run_to_skip(ledger: &Ledger, job: &Job, at: Option<UnixMs>, now: UnixMs) -> R
     let mut moves = coming.filter_map(|entry| if let Entry::Moved(moved) = entry { Some(moved) } else { None });
     let moved = agenda.marks().moves_from.get(&at).cloned().or_else(|| moves.find(|moved| moved.from == at));
     // People don't type the milliseconds of `@every`.
-    let own = next(at - 1).filter(|due| due.at == at || at.0 % 1000 == 0 && due.at < at + 1000);
+    let own = next(at - 1).filter(|due| due.at == at || at.0 % SECOND_MS == 0 && due.at < at + SECOND_MS);
     let found = own.or(moved.map(|moved| Due { at: moved.to, moved_from: Some(moved.from) })).ok_or_else(|| match next(at) {
         _ if at <= now.max(decided_up_to) => refusal(ledger, Unfit::TooLate, &Subject { due: Some((at, false)), ..Subject::default() }),
         next => FlowError {

@@ -4,6 +4,7 @@ use chrono_flow_engine::query::policies::Refusal;
 use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Ledger, Unfit};
 use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Edge, ErrorCode, JobId, Need, UnixMs, form, limits};
 
 /// This many names are searched for one that is near a wrong one.
@@ -129,7 +130,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
             "To run the same time again: chrono-flow run repeat RUN",
         ),
         Unfit::NotKept => {
-            let (days, size) = (limits::FLOW_KEPT_MS / 86_400_000, limits::KEPT_FLOWS_BYTES_MAX >> 20);
+            let (days, size) = (limits::FLOW_KEPT_MS / DAY_MS, limits::KEPT_FLOWS_BYTES_MAX >> 20);
             let cause =
                 format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB and a reserve, and not in backups");
             FlowError::new(

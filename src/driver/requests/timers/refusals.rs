@@ -6,9 +6,10 @@ use chrono_flow_ledger::{Ledger, TimerResult};
 use chrono_flow_model::flows::values;
 use chrono_flow_model::limits::{ENV_BYTES_MAX, TIMER_AHEAD_YEARS_MAX, TIMER_KEY_BYTES_MAX, TIMER_PAST_MS, TIMERS_BYTES_MAX};
 use chrono_flow_model::runs::timer::is_key;
+use chrono_flow_model::time::{DAY_MS, MINUTE_MS};
 use chrono_flow_model::{ErrorCode, JobId, TimerEdit, UnixMs, Values};
 
-const YEAR_MS: i64 = 366 * 24 * 3_600_000;
+const YEAR_MS: i64 = 366 * DAY_MS;
 
 /// One result for each edit.
 pub fn check(ledger: &Ledger, job: JobId, edits: &[TimerEdit], now: UnixMs) -> Vec<Result<(), EngineError>> {
@@ -63,7 +64,7 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
             Err(FlowError::new(ErrorCode::TooLate, "it is too late: the run of this timer has gone to a worker, or has ended", advice)
                 .into())
         }
-        TimerResult::TooOld => Err(invalid("at", format!("`at` is more than {} minutes ago", TIMER_PAST_MS / 60_000))),
+        TimerResult::TooOld => Err(invalid("at", format!("`at` is more than {} minutes ago", TIMER_PAST_MS / MINUTE_MS))),
         TimerResult::NotOwner => {
             Err(EngineError::Forbidden("somebody else has set the timer with this key. A runner can change only its own".into()))
         }

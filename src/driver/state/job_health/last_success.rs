@@ -8,6 +8,7 @@ use foldhash::HashMap;
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::is_repair;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, UnixMs};
 
 #[derive(Default)]
@@ -119,5 +120,5 @@ impl LastSuccesses {
 }
 
 fn seconds(at: UnixMs) -> u32 {
-    u32::try_from(at.0 / 1_000).unwrap_or_default()
+    u32::try_from(at.0 / SECOND_MS).unwrap_or_default()
 }

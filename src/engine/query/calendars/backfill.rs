@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use crate::gate;
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
+use chrono_flow_model::limits::MOVE_DAYS_MAX;
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Backfill, BackfillState, Job, Only, UnixMs};
 
 /// A calendar moves no fire further than this.

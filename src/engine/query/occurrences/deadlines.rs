@@ -5,11 +5,11 @@ use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Judged, Watch};
 use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::rights::grant::covers;
 use chrono_flow_model::schedule::{LocalClock, Schedule};
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{Deadline, DeadlineState, JobId, OccurrenceResult, TimeOfDay, UnixMs};
 
 use crate::query::search;
 
-const HOUR_MS: i64 = 3_600_000;
 /// The report of work that has ended in time may be under way for this long.
 const REPORT_MS: i64 = 1_000;
 /// A deadline that has passed is shown for this long.

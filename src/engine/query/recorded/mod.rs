@@ -8,6 +8,7 @@ use chrono_flow_ledger::Ledger;
 use chrono_flow_model::settings::named::{Settings, in_words};
 use chrono_flow_model::settings::{Backup, UNREADABLE_JOBS, backup_of};
 use chrono_flow_model::text::lists::first_of;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Trouble, TroubleCode, UnixMs, WorkerInfo};
 
@@ -20,7 +21,7 @@ pub const ON_HOLD: &str = "the cluster is on hold after a restore. An admin ends
 /// A message names at most this many settings.
 const NAMED_MAX: usize = 20;
 /// For this time, a new ledger names the settings that it could not import, and the workers that have not returned.
-const MISSING_SHOWN_MS: i64 = 86_400_000;
+const MISSING_SHOWN_MS: i64 = DAY_MS;
 
 fn is_recorded(kind: &str) -> bool {
     backup_of(kind) != Backup::Never

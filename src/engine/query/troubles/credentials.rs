@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::settings::TOKEN_USED;
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::trouble::{ENDS_SOON_MS, trouble};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{Invitation, Token, Trouble, TroubleCode, UnixMs};

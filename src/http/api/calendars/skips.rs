@@ -14,6 +14,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::calendars::SkipRequest;
 use chrono_flow_model::ErrorCode;
 use chrono_flow_model::input::times::{self, Toward};
+use chrono_flow_model::time::SECOND_MS;
 
 /// `GET /jobs/{id}/skips`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -37,8 +38,9 @@ pub async fn undo(context: Arc<Context>, mut request: Request) -> Answer {
     let typed = request.path_values.last().filter(|text| *text != "next").map(|text| times::instant(text, &present, Toward::Future));
     let typed = typed.transpose().map_err(|why| Problem::invalid_parameter("at", format!("`at`: {why}")))?;
     // People don't type the milliseconds of `@every`.
-    let at = typed
-        .map(|at| context.engine.skips(&job, at - 1).first().map(|skip| skip.at).filter(|due| due.0 - due.0 % 1000 == at.0).unwrap_or(at));
+    let at = typed.map(|at| {
+        context.engine.skips(&job, at - 1).first().map(|skip| skip.at).filter(|due| due.0 - due.0 % SECOND_MS == at.0).unwrap_or(at)
+    });
     let is_repeated = context.engine.is_repeated(&requester);
     match context.engine.skip(job.id, at, true, requester).await.map_err(Problem::from) {
         Err(problem) if !(is_repeated && problem.is(ErrorCode::NoSuchSkip)) => Err(problem),

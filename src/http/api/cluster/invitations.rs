@@ -13,9 +13,9 @@ use crate::message::request::Request;
 use chrono_flow_api::parameters::KEEP_INVITATION;
 use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use chrono_flow_model::rights::invitation::Directions;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Invitation, Misfit, WorkerId, WorkerLimits};
 
-const DAY_MS: i64 = 86_400_000;
 /// How long an invitation is valid by default, and at most.
 const EXPIRES_MS_DEFAULT: i64 = DAY_MS;
 const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;

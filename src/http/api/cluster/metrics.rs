@@ -13,6 +13,7 @@ use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::views::jobs::timers::TimerQueueView;
 use chrono_flow_interface::{ClusterInfo, JobMeasures, Measures};
 use chrono_flow_model::containers::Backend;
+use chrono_flow_model::time::ms_to_secs_f64;
 use chrono_flow_model::{BackfillState, LockInfo, Permit, TroubleCode, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_platform::commit;
 use chrono_flow_platform::telemetry::metrics;
@@ -182,12 +183,12 @@ impl Gauges {
         let now = context.now_to_show();
         by_job("chrono_flow_job_timers", "The timers and deliveries of the job that have not ended.", &size)?;
         by_job("chrono_flow_job_timers_due", "Those that are due, and that no worker has got.", &|queue| queue.due as f64)?;
-        let delay = |queue: &TimerQueueView| queue.next_at.map_or(0, |at| now.since(at).max(0)) as f64 / 1_000.0;
+        let delay = |queue: &TimerQueueView| ms_to_secs_f64(queue.next_at.map_or(0, |at| now.since(at).max(0)));
         by_job("chrono_flow_job_timers_delay_seconds", "How long the first of those has been due.", &delay)
     }
 
     fn calendars(&self, measures: &Measures) -> Registered {
-        let ends = measures.calendar_ends.iter().map(|(name, end)| (name.as_str(), end.0 as f64 / 1_000.0));
+        let ends = measures.calendar_ends.iter().map(|(name, end)| (name.as_str(), ms_to_secs_f64(end.0)));
         self.by("chrono_flow_calendar_end_timestamp_seconds", "The end of the day in valid_until, in UTC.", "calendar", ends)?;
         let about = Opts::new("chrono_flow_backfill_instants", "The instants of the open backfills of a job, by state.");
         let gauges = GaugeVec::new(about, &["job_name", "state"])?;
@@ -205,7 +206,7 @@ impl Gauges {
             let values = measures.of_jobs.iter().filter_map(|job| Some((job.name.as_str(), value(job)?)));
             self.by(name, help, "job_name", values)
         };
-        let at = |at: Option<UnixMs>| at.map(|at| at.0 as f64 / 1_000.0);
+        let at = |at: Option<UnixMs>| at.map(|at| ms_to_secs_f64(at.0));
         let untold = if measures.is_leader { measures.jobs.saturating_sub(measures.of_jobs.len() as u64) } else { 0 };
         self.one("chrono_flow_jobs", "Jobs.", measures.jobs as f64)?;
         let help = "Jobs without metrics of their own, because of --metrics-jobs. Failing jobs always come first.";

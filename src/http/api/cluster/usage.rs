@@ -7,6 +7,7 @@ use prometheus::{Counter, Gauge, Registry};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 
+use chrono_flow_model::time::{MILLISECOND_US, ms_to_secs_f64};
 use chrono_flow_platform::os::clock;
 
 /// Leaves out what the system does not tell.
@@ -42,6 +43,6 @@ pub fn register(registry: &Registry) -> prometheus::Result<()> {
 /// It is calculated once, because alerts take each change for a restart. The systemd unit hides the time of the boot in `/proc/stat`.
 fn start_time(since_boot_s: f64) -> f64 {
     static START: OnceLock<f64> = OnceLock::new();
-    let boot = clock::wall_now() - clock::boottime_us() / 1000;
-    *START.get_or_init(|| (boot.0 as f64 / 1000.0 + since_boot_s).floor())
+    let boot = clock::wall_now() - clock::boottime_us() / MILLISECOND_US;
+    *START.get_or_init(|| (ms_to_secs_f64(boot.0) + since_boot_s).floor())
 }

@@ -24,6 +24,7 @@ use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::input::pairs;
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::text::alike::same;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Cause, Code, Job, JobId, Misfit, Revision, UnixMs, Warning, WhenClosed, limits};
 use chrono_flow_store::{JobFilter, RunFilter};
 
@@ -297,7 +298,7 @@ async fn view<'a>(context: &Context, job: &'a Job, agenda: Option<Agenda>, last_
 
 /// Whether a pause has dropped the run of a one-time job. Older jobs cost no query, because there can be very many without a run.
 async fn is_dropped(context: &Context, job: &Job, now: UnixMs) -> bool {
-    if job.spec.at.is_none_or(|at| now.since(at) > i64::from(limits::HISTORY_DAYS_DEFAULT) * limits::DAY_MS) {
+    if job.spec.at.is_none_or(|at| now.since(at) > i64::from(limits::HISTORY_DAYS_DEFAULT) * DAY_MS) {
         return false;
     }
     let filter = RunFilter { job: Some(job.id), ..RunFilter::default() };

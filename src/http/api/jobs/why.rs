@@ -11,13 +11,14 @@ use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use crate::why::{self, Facts, LacksValues, MINUTE_MS, Present, Timers};
+use crate::why::{self, Facts, LacksValues, Present, Timers};
 use chrono_flow_api::parameters::EXPLAIN_AT;
 use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_model::runs::ending;
+use chrono_flow_model::time::{DAY_MS, MINUTE_MS};
 use chrono_flow_model::{
     AuditRecord, BackfillRequest, DeadlineState, ErrorCode, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit,
     Reason, RepairRequest, Run, RunId, RunState, UnixMs, WorkerId, WorkerState,
@@ -32,7 +33,7 @@ const TIMERS_MAX: usize = 200;
 const STEPS_MAX: usize = 50;
 const STEP_WARNINGS_MAX: usize = 5;
 /// How far back to search for the run that blocked this one.
-const LONG_RUN_MS: i64 = 7 * 86_400_000;
+const LONG_RUN_MS: i64 = 7 * DAY_MS;
 /// The answer waits this long for the trial of repairs, which needs a leader.
 const TRIAL_WAIT: Duration = Duration::from_secs(2);
 

@@ -18,11 +18,11 @@ use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
 use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_interface::{EngineError, Requester};
 use chrono_flow_model::rights::{actor, token};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{Code, ErrorCode, Grant, Misfit, Role, Sponsor, Token, UnixMs, Warning, limits};
 
 use super::grants;
 
-pub const DAY_MS: i64 = 86_400_000;
 /// How long a token is valid by default, and at most.
 const EXPIRES_MS_DEFAULT: i64 = 90 * DAY_MS;
 const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;

@@ -15,10 +15,10 @@ use crate::message::request::Request;
 use chrono_flow_api::parameters;
 use chrono_flow_api::parameters::{FATES_FROM, FATES_TO, FOLDER, JOB};
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
+use chrono_flow_model::time::{DAY_MS, SECOND_MS};
 use chrono_flow_model::{Fates, JobId, Scope, Unexplained, UnixMs};
 
-const DAY_MS: i64 = 86_400_000;
-const STEP_S: u32 = (STEP_MS / 1_000) as u32;
+const STEP_S: u32 = (STEP_MS / SECOND_MS) as u32;
 /// Maximum number of steps in one response. Five-minute steps for 30 days fit.
 const STEPS_MAX: i32 = 10_000;
 /// The longest step.

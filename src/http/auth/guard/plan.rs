@@ -4,11 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use chrono_flow_interface::{EngineError, EngineSlot, Plan};
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_platform::os::lock::Locked;
 
 /// The maximum age of a plan. An older one is still shown while a new one is calculated.
 const FRESH_MS: i64 = 300_000;
-const SHOWN_MS: i64 = 3_600_000;
+const SHOWN_MS: i64 = HOUR_MS;
 
 #[derive(Default)]
 pub(super) struct PlanCache {

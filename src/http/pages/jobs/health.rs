@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::limits::DAY_MS;
 use chrono_flow_model::occurrences::history::{Edges, Family, families};
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{JobHealth, JobId, JobStep, Occurrence, OccurrenceResult, Reason, Run, RunState, UnixMs};
 use chrono_flow_store::RunFilter;
 

@@ -7,6 +7,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
 use chrono_flow_model::occurrences::history::is_repair;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{Job, JobId, Run, RunState, Scope, UnixMs};
 use chrono_flow_store::{RunFilter, StoreError};
 use chrono_flow_ui::is_intended;
@@ -25,7 +26,6 @@ const PROBLEMS_MAX: u32 = 150;
 const PARTS_MAX: i64 = 30;
 const RUNS_OF_PART: u32 = 20;
 const PARTS_MS: [i64; 8] = [STEP_MS, 3 * STEP_MS, HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS, 6 * HOUR_MS, 12 * HOUR_MS, 24 * HOUR_MS];
-const HOUR_MS: i64 = 3_600_000;
 /// This many parts are read at the same time.
 const AT_ONCE: usize = 4;
 /// This many unexplained runs of all jobs are searched for those of this one.

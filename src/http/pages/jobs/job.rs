@@ -13,6 +13,7 @@ use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{Event, Job, JobSpec};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{Period, Ties, View, as_yaml, is_root};
@@ -24,7 +25,7 @@ use super::{grid, history, skips, timers};
 const RUNS_SHOWN: u32 = 20;
 const NEXT_RUNS_SHOWN: u32 = 5;
 /// The time for which the page shows a backfill after its end.
-const ENDED_BACKFILL_MS: i64 = 3_600_000;
+const ENDED_BACKFILL_MS: i64 = HOUR_MS;
 const CHANGES_SHOWN: usize = 50;
 
 /// `GET /ui/jobs/{id}` and its tabs.

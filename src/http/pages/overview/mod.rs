@@ -17,6 +17,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_interface::FailedFlows;
 use chrono_flow_model::fates::start_of;
+use chrono_flow_model::time::HOUR_MS;
 use chrono_flow_model::{JobId, Occurrence, Permit, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
@@ -27,7 +28,6 @@ use chrono_flow_ui::{self as ui, Overview, last_day};
 use super::jobs::health;
 use super::visit::Visit;
 
-const HOUR_MS: i64 = 3_600_000;
 const TROUBLE_LOOKED_AT: u32 = 500;
 const MARKS_SHOWN: usize = 100;
 const RUNNING_SHOWN: usize = 50;

@@ -22,6 +22,7 @@ use crate::message::request::Request;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Outcome, Retry, Trouble};
 use crate::pages::visit::Visit;
 use chrono_flow_interface::Requester;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_ui as ui;
 
 const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];
@@ -46,7 +47,7 @@ pub async fn begin(context: Arc<Context>, request: Request) -> Answer {
     match session {
         Ok(session) => {
             let mut response = reply::redirect(&form.referer);
-            set_cookie(&mut response, SESSION_COOKIES, origin(&request), "Strict", &session, SESSION_MS / 1_000);
+            set_cookie(&mut response, SESSION_COOKIES, origin(&request), "Strict", &session, SESSION_MS / SECOND_MS);
             Ok(response)
         }
         Err(problem) => Visit::of(&context, &request.headers).ask_to_sign_in(problem.status, Some(&problem.detail)),
@@ -86,7 +87,7 @@ pub async fn come_back(context: Arc<Context>, request: Request) -> Answer {
         Ok(Next::Again(retry)) => return send_to_provider(context, request, attempt.again(tokens::random()?, retry)).await,
         Ok(Next::Session(session)) => {
             let mut response = send_on(&context, &request, &attempt.page)?;
-            set_cookie(&mut response, SESSION_COOKIES, &attempt.origin, "Strict", &session, SESSION_MS / 1_000);
+            set_cookie(&mut response, SESSION_COOKIES, &attempt.origin, "Strict", &session, SESSION_MS / SECOND_MS);
             response
         }
         Err(problem) => Visit::of(&context, &request.headers).ask_to_sign_in(problem.status, Some(&problem.detail))?,

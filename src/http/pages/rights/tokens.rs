@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 
 use crate::api::rights::grants;
-use crate::api::rights::tokens::{self, DAY_MS, Holder};
+use crate::api::rights::tokens::{self, Holder};
 use crate::context::Context;
 use crate::message::form::Form;
 use crate::message::problem::Problem;
@@ -14,6 +14,7 @@ use crate::message::request::Request;
 use crate::pages::visit::Visit;
 use chrono_flow_model::Misfit;
 use chrono_flow_model::rights::token;
+use chrono_flow_model::time::DAY_MS;
 use chrono_flow_ui::{self as ui, TokensPage};
 
 const NOTHING: TokensPage =

@@ -2,7 +2,8 @@
 
 use crate::UnixMs;
 use crate::WhenClosed;
-use crate::limits::{DAY_MS, MOVE_DAYS_MAX};
+use crate::limits::MOVE_DAYS_MAX;
+use crate::time::DAY_MS;
 
 use super::agenda::{Agenda, Due};
 use super::rule::Verdict;

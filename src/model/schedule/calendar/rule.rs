@@ -3,8 +3,9 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::limits::{DAY_MS, MOVE_DAYS_MAX};
+use crate::limits::MOVE_DAYS_MAX;
 use crate::schedule::zone::Zone;
+use crate::time::{DAY_MS, SECOND_MS};
 use crate::{CalendarRevision, Date, UnixMs, WhenClosed, Window};
 
 #[derive(Clone, Debug)]
@@ -140,22 +141,22 @@ impl Rule {
 
     /// The reading of the job's clock, in milliseconds since 1970.
     pub fn reading(&self, at: UnixMs) -> i64 {
-        at.plus_secs(self.zone.stretch_at(at.0.div_euclid(1000)).offset).0
+        at.plus_secs(self.zone.stretch_at(at.0.div_euclid(SECOND_MS)).offset).0
     }
 
     /// The next midnight or change of the clock.
     pub fn day_border(&self, at: UnixMs) -> UnixMs {
-        let stretch = self.zone.stretch_at(at.0.div_euclid(1000));
-        (at + (DAY_MS - (at.0 + stretch.offset * 1000).rem_euclid(DAY_MS))).min(UnixMs::from_secs(stretch.end))
+        let stretch = self.zone.stretch_at(at.0.div_euclid(SECOND_MS));
+        (at + (DAY_MS - (at.0 + stretch.offset * SECOND_MS).rem_euclid(DAY_MS))).min(UnixMs::from_secs(stretch.end))
     }
 
     /// The first instant with this reading. If the clock skips it: the instant after the gap, and the rest of the gap.
     fn instant(&self, reading_ms: i64) -> (UnixMs, i64) {
-        let mut stretch = self.zone.stretch_at((reading_ms - 2 * DAY_MS).div_euclid(1000));
-        while stretch.end_reading() * 1000 <= reading_ms {
+        let mut stretch = self.zone.stretch_at((reading_ms - 2 * DAY_MS).div_euclid(SECOND_MS));
+        while stretch.end_reading() * SECOND_MS <= reading_ms {
             stretch = self.zone.stretch_at(stretch.end);
         }
-        let gap_ms = (stretch.first_reading() * 1000 - reading_ms).max(0);
-        (UnixMs(reading_ms + gap_ms - stretch.offset * 1000), gap_ms)
+        let gap_ms = (stretch.first_reading() * SECOND_MS - reading_ms).max(0);
+        (UnixMs(reading_ms + gap_ms - stretch.offset * SECOND_MS), gap_ms)
     }
 }

@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::budget;
-use crate::limits::{DAY_MS, MOVE_DAYS_MAX, MOVES_WAITING_MAX};
+use crate::limits::{MOVE_DAYS_MAX, MOVES_WAITING_MAX};
 use crate::schedule::fires::JobFires;
 use crate::testing::mutation::{self, Mutation};
+use crate::time::DAY_MS;
 use crate::{Move, Reason, SkipOrder, UnixMs};
 
 use super::agenda::{Agenda, Due};

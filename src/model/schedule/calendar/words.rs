@@ -1,7 +1,8 @@
 //! Says why a calendar skips or moves a fire. The history keeps these texts, so later edits don't change them.
 
 use crate::UnixMs;
-use crate::limits::{DAY_MS, MOVE_DAYS_MAX};
+use crate::limits::MOVE_DAYS_MAX;
+use crate::time::{DAY_MS, HOUR_S, MINUTE_S, SECOND_MS};
 
 use super::rule::{Rule, Verdict};
 
@@ -51,8 +52,8 @@ impl Rule {
     }
 
     fn time(&self, at: UnixMs) -> String {
-        let s = self.reading(at).rem_euclid(DAY_MS) / 1000;
+        let s = self.reading(at).rem_euclid(DAY_MS) / SECOND_MS;
         let seconds = if s % 60 == 0 { String::new() } else { format!(":{:02}", s % 60) };
-        format!("{:02}:{:02}{seconds}", s / 3600, s / 60 % 60)
+        format!("{:02}:{:02}{seconds}", s / HOUR_S, s / MINUTE_S % 60)
     }
 }

@@ -6,10 +6,11 @@
 use std::collections::HashMap;
 
 use crate::UnixMs;
+use crate::time::{DAY_S, HOUR_S, MINUTE_S, SECOND_MS};
 
 use super::Clock;
 use crate::schedule::every::Every;
-use crate::schedule::step::{CYCLE_DAYS, DAY_S, HOUR_S, MINUTE_S, below};
+use crate::schedule::step::{CYCLE_DAYS, below};
 use crate::schedule::zone::{FIRST_S, LAST_S};
 
 /// One call remembers this many counts of days.
@@ -28,7 +29,7 @@ pub(in crate::schedule) fn count_between(clocks: &[Clock<'_>], terms: &[(Every, 
     let of_periods = |after, to| terms.iter().map(|(every, sign)| sign * every.count_between(after, to) as i64).sum::<i64>();
     let mut count = of_periods(after, to);
     let Some(Clock { zone, .. }) = clocks.first() else { return count.unsigned_abs() };
-    let (mut at, last) = ((after.0.div_euclid(1000) + 1).max(FIRST_S), to.0.div_euclid(1000).min(LAST_S));
+    let (mut at, last) = ((after.0.div_euclid(SECOND_MS) + 1).max(FIRST_S), to.0.div_euclid(SECOND_MS).min(LAST_S));
     let set_of = |is_in: &dyn Fn(&Clock<'_>) -> bool| clocks.iter().rev().fold(0, |set: u128, clock| set << 1 | u128::from(is_in(clock)));
     let first_day = at.div_euclid(DAY_S) - 1;
     let days = (first_day..=last.div_euclid(DAY_S) + 1).take(CYCLE_DAYS as usize);
@@ -47,8 +48,8 @@ pub(in crate::schedule) fn count_between(clocks: &[Clock<'_>], terms: &[(Every, 
         }
         count += readings.count(set, time, end - midnight, 1);
         for (every, sign) in terms {
-            let first = every.next_after(before).filter(|first| first.0 % 1000 == 0);
-            count -= first.map_or(0, |first| sign * readings.count(set, first.0 / 1000 - midnight, end - midnight, every.period_s()));
+            let first = every.next_after(before).filter(|first| first.0 % SECOND_MS == 0);
+            count -= first.map_or(0, |first| sign * readings.count(set, first.0 / SECOND_MS - midnight, end - midnight, every.period_s()));
         }
         at = end;
     }

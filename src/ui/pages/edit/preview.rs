@@ -11,6 +11,7 @@ use crate::widgets::{plural, prose};
 use chrono_flow_api::views::jobs::plan::Plan;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::text::capital;
+use chrono_flow_model::time::MINUTE_MS;
 
 use super::content::field::lies_in;
 use super::content::mistake::sentence;
@@ -19,7 +20,6 @@ use super::controls::Controls;
 
 /// The fields that decide when a schedule is due.
 const PREVIEWED: [&str; 5] = ["schedule", "time_zone", "calendar", "when_closed", "business_days"];
-const MINUTE_MS: i64 = 60_000;
 
 pub struct Ahead {
     pub in_words: Option<String>,

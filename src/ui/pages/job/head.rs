@@ -18,6 +18,7 @@ use chrono_flow_model::containers::Image;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
+use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{
     Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form,
 };
@@ -375,7 +376,7 @@ fn notified(rule: Option<&Rule>) -> Markup {
             }
         }
         dd.muted { "Of " (rule.on.iter().map(event).collect::<Vec<_>>().join(", ")) }
-        @if let Some(ms) = rule.remind_after_ms { dd.muted { "Reminds every " (Unit::Seconds.show(ms / 1_000)) } }
+        @if let Some(ms) = rule.remind_after_ms { dd.muted { "Reminds every " (Unit::Seconds.show(ms / SECOND_MS)) } }
     }
 }
 

@@ -8,6 +8,7 @@ use crate::pages::runs::turn;
 use crate::time::{Clock, rough};
 use crate::widgets::number;
 use chrono_flow_model::runs::ending::span;
+use chrono_flow_model::time::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
 use chrono_flow_model::{Run, RunState, UnixMs};
 
 use super::history::History;
@@ -17,7 +18,6 @@ const WIDTH: f64 = 400.0;
 const HEIGHT: f64 = 96.0;
 const TOP: f64 = 16.0;
 const SHARE: f64 = 86.0;
-const DAY_MS: i64 = 86_400_000;
 /// Distances between the lines of an even scale.
 const STEPS_MS: [i64; 25] = [
     1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000, 120_000, 300_000, 600_000, 1_200_000, 3_600_000,
@@ -138,6 +138,6 @@ fn plot(title: &str, dots: &[Dot], scale: fn(i64) -> Scale, (from, to): (UnixMs,
 
 /// A value of a scale, in the largest unit that divides it.
 fn round(ms: i64) -> String {
-    let units = [(DAY_MS, "d"), (3_600_000, "h"), (60_000, "min"), (1_000, "s"), (1, "ms")];
+    let units = [(DAY_MS, "d"), (HOUR_MS, "h"), (MINUTE_MS, "min"), (SECOND_MS, "s"), (1, "ms")];
     units.iter().find(|(size, _)| ms > 0 && ms % size == 0).map_or("0".to_owned(), |(size, unit)| format!("{} {unit}", ms / size))
 }

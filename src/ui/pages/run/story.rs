@@ -6,6 +6,7 @@ use crate::pages::runs::{attempts, turn};
 use crate::time::Clock;
 use crate::widgets::{icon, look, prose, word};
 use chrono_flow_model::runs::ending::{note, span};
+use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Run, RunState, Trigger, UnixMs};
 
 use super::page::{RunPage, later};
@@ -47,7 +48,7 @@ fn preparation(run: &Run) -> Vec<(UnixMs, Markup)> {
 pub fn story(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
     let step = |at: UnixMs, what: Markup| html! { li.staged.detail { (icon("staged")) time { (clock.exactly(at)) } b { (what) } } };
-    let timeout_ms = page.spec.and_then(|spec| spec.timeout_s).map(|seconds| i64::from(seconds) * 1_000);
+    let timeout_ms = page.spec.and_then(|spec| spec.timeout_s).map(secs_to_ms);
     html! {
         ol.story {
             @if run.retry_of.is_some() && !run.is_backfill() { (step(run.scheduled_at, html! { "Due" })) }
