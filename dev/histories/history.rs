@@ -2,10 +2,12 @@
 
 use chrono_flow_ledger::{Command, Ledger, encode_entry};
 
-use crate::actions::{self, Action, founding};
+use crate::actions::{self, Action, FLOODS, founding};
 use crate::replay::{self, Observation, Step};
 use crate::tally::Tally;
 use crate::world::World;
+
+const ENTRIES_AFTER_A_FLOOD: i64 = 35;
 
 pub struct History {
     pub steps: Vec<Step>,
@@ -16,7 +18,7 @@ pub struct History {
 /// Makes the history of this seed. Its cluster has this level at the end.
 pub fn generate(seed: u64, level: u32, tally: &mut Tally) -> History {
     let mut world = World::new(seed.wrapping_mul(100) + u64::from(level));
-    let actions = actions::mix(&mut world.dice);
+    let actions = actions::mix(&mut world);
     let history = History { steps: Vec::new(), observations: Vec::new() };
     let mut generator = Generator { world, actions, ledger: Ledger::default(), entries: Vec::new(), history, tally };
     generator.run(level);
@@ -49,7 +51,8 @@ impl Generator<'_> {
         let entries = entries_at(last_level);
         let levels_below = dice.weighted(&[(70, 0), (18, 1), (8, 2), (4, 4)]);
         let raise_at = dice.within(entries / 5..=entries * 3 / 5);
-        let lose_at = if dice.chance(25) { Some(dice.within(entries / 5..=entries * 4 / 5)) } else { None };
+        let lose_at = if dice.chance(self.world.style.lost_ledgers) { Some(dice.within(entries / 5..=entries * 4 / 5)) } else { None };
+        let flood = dice.maybe(2, &FLOODS);
 
         self.found(last_level.saturating_sub(levels_below).max(1));
         self.act_in_turn(&actions::FIRST_STEPS);
@@ -60,6 +63,9 @@ impl Generator<'_> {
             }
             if Some(number) == lose_at {
                 self.lose_ledger();
+            }
+            if number == entries - ENTRIES_AFTER_A_FLOOD {
+                self.act_in_turn(flood.as_slice());
             }
             if self.world.dice.chance(2) {
                 self.take(Step::Reload);

@@ -3,7 +3,7 @@
 //!
 //! - `history` makes the entries from `actions`, which choose by `dice` and know the `world` around the ledger.
 //! - `replay` applies them, here and in the process of the `release`. `difference` describes a step with two results.
-//! - `tally` shows that the histories have all features.
+//! - `tally` shows that the histories have all features, and `bugs` that the comparison notices a changed rule.
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -13,6 +13,7 @@
 //! | `CHRONO_FLOW_RELEASE` | Another commit than that of the last release. |
 
 mod actions;
+mod bugs;
 mod dice;
 mod difference;
 mod history;
@@ -31,8 +32,6 @@ use release::Release;
 use tally::Tally;
 
 const SEEDS_DEFAULT: u64 = 2_000;
-/// With fewer histories at each level, rare features can be missing.
-const SEEDS_FOR_ALL_FEATURES: usize = 500;
 
 fn variable(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -72,7 +71,8 @@ fn the_ledger_and_the_last_release_agree_on_every_history() {
     }
     let tally = compare_in_parallel(cases);
 
-    if only_level.is_none() && seeds.len() >= SEEDS_FOR_ALL_FEATURES {
+    // With fewer histories, rare features can be missing.
+    if only_level.is_none() && seeds.len() as u64 >= SEEDS_DEFAULT {
         let gaps = tally.gaps(last_level);
         assert!(gaps.is_empty(), "no history has these. Add them to dev/histories/actions: {gaps:#?}");
     }

@@ -18,18 +18,14 @@ use crate::replay::Applied;
 /// `Effect` is no format, so it can't list its variants.
 const EFFECTS: [&str; 8] = ["Job", "Run", "Decided", "Waiting", "Session", "Unrecorded", "Calendar", "Policy"];
 
-/// The variants that no history has.
+/// The variants that no history has. Those of a level that is not released yet belong here too, until its release.
 const OUT_OF_REACH: &[&str] = &[
-    // These need thousands of objects, or many megabytes.
+    // These need thousands of jobs, or many megabytes.
     "Reply::Full",
     "Unfit::TooManySteps",
     "Unfit::TooManyEdges",
-    "Unfit::TooManyCalendars",
-    "Unfit::TooManySkips",
-    "Unfit::TooManyBackfills",
     "TimerResult::ClusterFull",
     "TimerResult::RecordFull",
-    "Unfit::ValuesChanged",
     // Only a worker knows that a command is running.
     "RunState::Running",
 ];

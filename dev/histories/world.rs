@@ -30,13 +30,14 @@ pub struct World {
     /// The flows as they were last seen, oldest first.
     pub flows: Vec<SeenFlow>,
     pub settings: BTreeMap<(Box<str>, Box<str>), Box<str>>,
-    /// The timers that applications have asked for. Some have ended, or were refused.
+    /// The timers that applications have asked for. Some have ended, or were refused. Their numbers are not those of the ledger.
     pub timers: Vec<Timer>,
     /// The ledger before this one, at the time of its loss.
     pub lost: Option<Ledger>,
 }
 
 /// The probabilities that stay the same in one history, in percent. With one mix for all, long streaks would never happen.
+#[derive(Clone, Copy)]
 pub struct Style {
     pub failures: u64,
     pub losses: u64,
@@ -47,6 +48,10 @@ pub struct Style {
     pub retries: u64,
     pub rules: u64,
     pub long_pauses: u64,
+    pub parameters: u64,
+    /// Edges other than `on: success`.
+    pub other_edges: u64,
+    pub lost_ledgers: u64,
 }
 
 pub struct SeenFlow {
@@ -68,6 +73,9 @@ impl World {
             retries: dice.pick(&[10, 40, 80]),
             rules: dice.pick(&[20, 60, 90]),
             long_pauses: dice.pick(&[1, 5, 20]),
+            parameters: 45,
+            other_edges: 35,
+            lost_ledgers: 20,
         };
         let now = UnixMs(1_790_000_000_000) + dice.within(0..=7 * DAY_MS);
         World { dice, now, style, rows: Vec::new(), flows: Vec::new(), settings: BTreeMap::new(), timers: Vec::new(), lost: None }
@@ -155,7 +163,7 @@ impl World {
 
     pub fn values(&mut self) -> Values {
         let mut values = Values::new();
-        for name in self.dice.some_of(55, PARAMETERS) {
+        for name in self.dice.some_of(self.style.parameters, PARAMETERS) {
             values.insert(name.into(), self.dice.pick(&["1", "1", "2"]).into());
         }
         values

@@ -7,6 +7,9 @@ use chrono_flow_model::{ClusterTrouble, Event, JobId, Times, TroubleCode, UnixMs
 
 use crate::world::{TARGETS, World, job_ids};
 
+/// One delivery must not end a flood.
+const DELIVERIES_MAX: usize = 60;
+
 pub fn slow_runs(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let open = ledger.open_runs().map(|run| run.id).chain(ledger.open_flows().map(|(flow, _)| flow));
     let mut runs = Vec::new();
@@ -35,12 +38,12 @@ pub fn cluster(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     }
 }
 
-fn trouble(code: String, since: UnixMs) -> ClusterTrouble {
+pub fn trouble(code: String, since: UnixMs) -> ClusterTrouble {
     ClusterTrouble { code: code.into(), since, sentence: "It fails.".into(), advice: "Look.".into() }
 }
 
 pub fn deliver(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
-    let messages = world.dice.some_of(85, ledger.messages().map(|(number, _)| number));
+    let messages = world.dice.some_of(85, ledger.messages().take(DELIVERIES_MAX).map(|(number, _)| number));
     if messages.is_empty() {
         return;
     }

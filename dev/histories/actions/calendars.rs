@@ -1,6 +1,6 @@
 //! Writes calendars, skips single fires, and runs backfills.
 
-use chrono_flow_ledger::{CalendarCommand, Command, Ledger};
+use chrono_flow_ledger::{CalendarCommand, Command, Head, Ledger};
 use chrono_flow_model::{Backfill, BackfillAction, BackfillState, Calendar, Only, SkipOrder, UnixMs, Window};
 
 use super::rights;
@@ -59,7 +59,14 @@ pub fn start_backfill(world: &mut World, ledger: &Ledger, entry: &mut Vec<Comman
     if from >= until {
         return;
     }
-    let backfill = Backfill {
+    let backfill = new_backfill(world, &job, from, until);
+    let revision = job.revision + world.dice.weighted(&[(19, 0), (1, 1)]);
+    let request = world.dice.request();
+    entry.push(Command::Calendar(CalendarCommand::StartBackfill { request, backfill: Box::new(backfill), revision, took_ms: 1_000 }));
+}
+
+pub fn new_backfill(world: &mut World, job: &Head, from: UnixMs, until: UnixMs) -> Backfill {
+    Backfill {
         id: world.dice.run_id(world.now),
         job_id: job.id,
         job_name: job.name.into(),
@@ -77,10 +84,7 @@ pub fn start_backfill(world: &mut World, ledger: &Ledger, entry: &mut Vec<Comman
         author: "ann".into(),
         created_at: world.now,
         ended_at: None,
-    };
-    let revision = job.revision + world.dice.weighted(&[(19, 0), (1, 1)]);
-    let request = world.dice.request();
-    entry.push(Command::Calendar(CalendarCommand::StartBackfill { request, backfill: Box::new(backfill), revision, took_ms: 1_000 }));
+    }
 }
 
 pub fn release_instants(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {

@@ -4,7 +4,7 @@ use chrono_flow_ledger::{Closing, Command, FlowCommand, Lane, Ledger, Occurrence
 use chrono_flow_model::level::{FLOWS, OCCURRENCES};
 use chrono_flow_model::runs::response::UnexpectedStatus;
 use chrono_flow_model::secrets::{SecretSource, SourceKind};
-use chrono_flow_model::{Outcome, Reason, RunState, UnixMs};
+use chrono_flow_model::{Outcome, Reason, Run, RunState, UnixMs, Values, limits};
 
 use crate::world::World;
 
@@ -19,8 +19,8 @@ pub fn close(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
         }
         let epoch = if world.dice.chance(2) { run.epoch + 1 } else { run.epoch };
         runs.push(Closing { run: run.id, epoch, outcome: outcome(world, ledger, run) });
-        if world.dice.chance(50) {
-            values.push((run.id, epoch, world.values()));
+        if world.dice.chance(world.style.parameters) {
+            values.push((run.id, epoch, written_values(world)));
         }
     }
     let Some(first) = runs.first().map(|closing| closing.run) else { return };
@@ -35,6 +35,15 @@ pub fn close(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     if world.dice.chance(4) {
         entry.push(Command::Images(vec![(first, "sha256:00".into())]));
     }
+}
+
+fn written_values(world: &mut World) -> Values {
+    let mut values = world.values();
+    if world.dice.within(1..=500) == 1 {
+        // This stands for the values of many parts, which are too large together.
+        values.insert("LARGE".into(), "x".repeat(limits::FAN_OUT_VALUES_BYTES_MAX));
+    }
+    values
 }
 
 fn outcome(world: &mut World, ledger: &Ledger, run: &OpenRun) -> Outcome {
@@ -84,7 +93,14 @@ fn failure(world: &mut World, ledger: &Ledger, run: &OpenRun, success: Outcome) 
 /// A worker comes back with the true end of a lost run, or repeats a report.
 pub fn report_late(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let is_repeated = world.dice.chance(15);
-    let Some(mut row) = world.recent_row(|row| row.worker_id.is_some() && (is_repeated || row.state == RunState::Lost)) else { return };
+    let is_wanted = |row: &Run| row.worker_id.is_some() && (is_repeated || row.state == RunState::Lost);
+    let unrecorded = world.dice.one_of(ledger.unrecorded().filter(|(_, row)| is_wanted(row))).map(|(_, row)| Run::clone(row));
+    let chosen = if unrecorded.is_some() && world.dice.chance(50) { unrecorded } else { world.recent_row(is_wanted) };
+    let Some(mut row) = chosen else { return };
+    if world.dice.chance(2) {
+        // The ledger must refuse to correct an open run.
+        row.id = ledger.open_runs().next().map_or(row.id, |open| open.id);
+    }
     let mut outcome = success(row.started_at.unwrap_or(row.scheduled_at), row.finished_at.unwrap_or(world.now));
     match world.dice.within(0..=11) {
         0 => outcome.state = RunState::Failed,
@@ -93,7 +109,7 @@ pub fn report_late(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>)
         _ => {}
     }
     if world.dice.chance(50) {
-        entry.push(Command::Flow(FlowCommand::Values(vec![(row.id, 1, world.values())])));
+        entry.push(Command::Flow(FlowCommand::Values(vec![(row.id, 1, written_values(world))])));
     }
     if ledger.has_run(row.id) && world.dice.chance(70) {
         entry.push(Command::Close { at: world.now, runs: vec![Closing { run: row.id, epoch: 1, outcome }] });

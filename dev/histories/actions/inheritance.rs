@@ -54,7 +54,7 @@ pub fn gaps(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let gap = match world.dice.within(0..=3) {
         0 => Gap::LeftOut(Skip { reason: Reason::Calendar, ..fires }, "a holiday".into()),
         1 => {
-            let to = world.dice.pick(&[lost_at + 5_000, ledger.watermark(), ledger.watermark() + MINUTE_MS]);
+            let to = world.dice.pick(&[lost_at + 5_000, lost_at + 5_000, ledger.watermark(), ledger.watermark() + MINUTE_MS]);
             Gap::Moved(Move { job_id: job, job_name: "moved".into(), from, to, cause: "a holiday".into() })
         }
         _ => Gap::Unknown { fires, revision: 1, newest_done: world.dice.maybe(30, &[world.now]) },

@@ -2,7 +2,7 @@
 
 use chrono_flow_ledger::{Change, Command, Definition, Ledger, PackedJob, Skip, TimerCommand, Write};
 use chrono_flow_model::level::FLOWS;
-use chrono_flow_model::{JobId, JobSpec, Reason, Revision};
+use chrono_flow_model::{Edge, JobId, JobSpec, On, Reason, Revision};
 
 use super::{rights, specs};
 use crate::world::{World, job_ids};
@@ -20,6 +20,17 @@ pub fn create(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
         false => Change::PutByName { expected: world.dice.maybe(10, &[1]), definition },
     };
     write(world, ledger, entry, change, None);
+}
+
+/// Creates a step after two others that don't depend on each other, so that their values can disagree.
+pub fn create_join(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
+    let siblings = Vec::from_iter(ledger.children_of(world.root(ledger)).filter_map(|job| ledger.packed_job(job)).take(2));
+    if siblings.len() < 2 || ledger.job_count() >= JOBS_MAX {
+        return;
+    }
+    let after = siblings.iter().map(|job| Edge { job: job.head().name.into(), on: On::Success }).collect();
+    let definition = Definition::of(&JobSpec { after, ..specs::invent(world, ledger) }, None).unwrap();
+    write(world, ledger, entry, Change::Create(definition), None);
 }
 
 pub fn edit(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {

@@ -6,11 +6,13 @@
 //! - `jobs` writes the jobs that `specs` invents. `settings` and `rights` write the other configuration.
 //! - `workers` opens and ends sessions. `fires` decides, `starts` brings runs to workers, and `ends` closes and records them.
 //! - `repairs`, `calendars` and `timers` open work for other times. `alarms` does the leader's part of the notifications.
+//! - `themes` gives a history much more of some actions. `floods` reaches the limits of the ledger.
 
 mod alarms;
 mod calendars;
 mod ends;
 mod fires;
+mod floods;
 pub mod founding;
 mod inheritance;
 mod jobs;
@@ -19,13 +21,15 @@ mod rights;
 mod settings;
 mod specs;
 mod starts;
+mod themes;
 mod timers;
 mod workers;
 
 use chrono_flow_ledger::{Command, Ledger};
 
-use crate::dice::Dice;
 use crate::world::World;
+
+pub use floods::FLOODS;
 
 pub type Action = fn(&mut World, &Ledger, &mut Vec<Command>);
 
@@ -45,8 +49,15 @@ pub const FIRST_STEPS: [Action; 13] = [
     alarms::deadlines,
 ];
 
-pub const AFTER_A_LOSS: [Action; 5] =
-    [workers::open_session, workers::open_session, workers::open_session, inheritance::recall, inheritance::lost_work];
+pub const AFTER_A_LOSS: [Action; 7] = [
+    workers::open_session,
+    workers::open_session,
+    workers::open_session,
+    timers::settle,
+    timers::release,
+    inheritance::recall,
+    inheritance::lost_work,
+];
 
 /// The actions that keep work going, with their weights. Every history has them.
 const USUAL: &[(u64, Action)] = &[
@@ -72,6 +83,7 @@ const USUAL: &[(u64, Action)] = &[
 /// Each history leaves some of these out, and has much more of some others.
 const OPTIONAL: &[(u64, Action)] = &[
     (8, jobs::create),
+    (4, jobs::create_join),
     (14, jobs::edit),
     (10, jobs::pause_or_resume),
     (4, jobs::rename),
@@ -87,6 +99,7 @@ const OPTIONAL: &[(u64, Action)] = &[
     (3, rights::token),
     (2, rights::access_rule),
     (2, rights::audit_alone),
+    (1, workers::open_two_sessions),
     (8, workers::end_session),
     (4, workers::forget),
     (15, workers::give_back),
@@ -114,11 +127,14 @@ const OPTIONAL: &[(u64, Action)] = &[
     (3, timers::dismiss),
 ];
 
-/// The actions of one history, with their weights.
-pub fn mix(dice: &mut Dice) -> Vec<(u64, Action)> {
+/// Chooses the actions of one history, with their weights. A theme also changes its style.
+pub fn mix(world: &mut World) -> Vec<(u64, Action)> {
     let mut actions = USUAL.to_vec();
     for (weight, action) in OPTIONAL {
-        actions.push((weight * dice.pick(&[0, 0, 1, 1, 1, 4]), *action));
+        actions.push((weight * world.dice.pick(&[0, 0, 1, 1, 1, 4]), *action));
+    }
+    if let Some(theme) = world.dice.maybe(50, &themes::THEMES) {
+        actions.extend(theme(&mut world.style));
     }
     actions
 }

@@ -22,9 +22,32 @@ pub fn repair_kept(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>)
         let from = world.dice.maybe(35, &jobs);
         entry.push(Command::Flow(FlowCommand::Resume { at: world.now, request: world.dice.request(), flow, from }));
     } else {
-        entry.push(repair(world, ledger, flow, &jobs, None));
+        entry.push(command(repair(world, ledger, flow, &jobs, None)));
     }
     rights::maybe_audit(world, entry);
+}
+
+/// Repeats only a parent of a fan-out that is half done. So the rest of its parts would get other values.
+pub fn repeat_before_parts(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
+    let mut parents = Vec::new();
+    for seen in &world.flows {
+        let Some(flow) = ledger.group(seen.id).filter(|flow| flow.ended_at.is_some() && flow.resumes == 0) else { continue };
+        for (member, step) in flow.members.iter().zip(0..) {
+            if !member.has_succeeded() && has_done_parts(ledger, seen.id, step) {
+                parents.extend(member.after.iter().map(|edge| (seen.id, flow.members[edge.step as usize].job)));
+            }
+        }
+    }
+    let Some((flow, parent)) = world.dice.one_of(parents) else { return };
+    let action = match world.dice.chance(70) {
+        true => RepairAction::RepeatOnly(vec![parent]),
+        false => RepairAction::MarkDone { jobs: vec![parent], note: "done by hand".into(), values: world.values() },
+    };
+    entry.push(command(Repair { action, ..repair(world, ledger, flow, &[parent], None) }));
+}
+
+fn has_done_parts(ledger: &Ledger, flow: RunId, step: u32) -> bool {
+    ledger.parts_of(flow, step).is_some_and(|parts| parts.members.iter().any(|part| part.has_succeeded()))
 }
 
 pub fn repair_past(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
@@ -46,7 +69,7 @@ pub fn repair_past(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>)
         undone: BTreeSet::from_iter(world.dice.some_of(40, jobs.clone())),
         steps,
     };
-    entry.push(repair(world, ledger, flow, &jobs, Some(past)));
+    entry.push(command(repair(world, ledger, flow, &jobs, Some(past))));
 }
 
 /// The id of a flow, its steps, and the parts of its fan-outs.
@@ -111,7 +134,7 @@ fn jobs_of(flow: &Group) -> Vec<JobId> {
     flow.members.iter().map(|member| member.job).collect()
 }
 
-fn repair(world: &mut World, ledger: &Ledger, flow: RunId, jobs: &[JobId], past: Option<PastFlow>) -> Command {
+fn repair(world: &mut World, ledger: &Ledger, flow: RunId, jobs: &[JobId], past: Option<PastFlow>) -> Repair {
     let mut repair = Repair {
         at: world.now,
         request: world.dice.request(),
@@ -129,6 +152,10 @@ fn repair(world: &mut World, ledger: &Ledger, flow: RunId, jobs: &[JobId], past:
     if world.dice.chance(20) {
         repair.defaults.insert(world.dice.pick(&[0, 1]), world.values());
     }
+    repair
+}
+
+fn command(repair: Repair) -> Command {
     Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair)))
 }
 

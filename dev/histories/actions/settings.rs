@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{Command, Ledger, SecretCommand};
 use chrono_flow_model::settings::{ACCOUNTS, ANNOUNCEMENTS, DRAINED, FOLDER, LOCK, POLICY, SECRET, TARGET, WORKER_LABELS};
+use chrono_flow_model::worker::NAME_LABEL;
 use chrono_flow_model::{Accounts, Announcements, Folder, Lock, Pause, Per, Policy, Target, TargetKind};
 use serde::Serialize;
 use serde_json::json;
@@ -84,7 +85,7 @@ fn invent_lock(world: &mut World) -> Lock {
 
 pub fn policy(world: &mut World, _: &Ledger, entry: &mut Vec<Command>) {
     let dice = &mut world.dice;
-    let label = dice.maybe(35, &[("zone", "east"), ("zone", "east"), ("name", "w-1")]);
+    let label = dice.maybe(35, &[("zone", "east"), ("zone", "east"), (NAME_LABEL, "w-1")]);
     let policy = Policy {
         workers: BTreeMap::from_iter(label.map(|(name, value)| (name.into(), value.into()))),
         runs_max: dice.maybe(50, &[1, 2, 4]),

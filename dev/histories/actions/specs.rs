@@ -80,7 +80,7 @@ fn parameters(world: &mut World, ledger: &Ledger, spec: &mut JobSpec) {
         return;
     }
     spec.parameters.clear();
-    for name in world.dice.some_of(45, PARAMETERS) {
+    for name in world.dice.some_of(world.style.parameters, PARAMETERS) {
         spec.parameters.insert(name.into(), world.dice.maybe(70, &["0", "1"]).map(Into::into));
     }
 }
@@ -122,14 +122,14 @@ fn edges(world: &mut World, ledger: &Ledger, spec: &mut JobSpec) {
         return;
     }
     let Some(parent) = world.job(ledger).map(|job| job.head()) else { return };
-    if ledger.level() >= OCCURRENCES && world.dice.chance(20) {
+    if ledger.level() >= OCCURRENCES && world.dice.chance(world.style.other_edges / 2) {
         // The ledger refuses a final step of any job but a root.
         let root = ledger.packed_job(world.root(ledger)).map_or(parent.name, |job| job.head().name);
         spec.after.push(Edge { job: root.into(), on: world.dice.pick(&[On::FlowFailure, On::FlowEnd]) });
         return;
     }
     let mut parents = vec![parent.name.to_owned()];
-    if world.dice.chance(35) {
+    if world.dice.chance(50) {
         let of_same_flow = ledger.job_flow(parent.id, world.now).steps.into_iter().filter_map(|step| step.job_name);
         parents.extend(world.dice.one_of(of_same_flow));
     } else if world.dice.chance(10) {
@@ -137,7 +137,7 @@ fn edges(world: &mut World, ledger: &Ledger, spec: &mut JobSpec) {
     }
     parents.dedup();
     for parent in parents {
-        let on = world.dice.weighted(&[(65, On::Success), (15, On::Failure), (20, On::Done)]);
+        let on = world.dice.maybe(world.style.other_edges, &[On::Failure, On::Done]).unwrap_or(On::Success);
         spec.after.push(Edge { job: parent.into(), on });
     }
 }
@@ -165,7 +165,7 @@ fn gates(world: &mut World, ledger: &Ledger, spec: &mut JobSpec) {
         return;
     }
     spec.locks = world.dice.some_of(world.style.gates, LOCKS.map(Into::into));
-    spec.priority = world.dice.maybe(10, &[-1, 5]).unwrap_or(0);
+    spec.priority = world.dice.maybe(20, &[-1, 5]).unwrap_or(0);
     spec.needs.clear();
     if !world.dice.chance(world.style.gates) {
         return;

@@ -3,6 +3,7 @@
 use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, TimerChange, TimerCommand};
 use chrono_flow_model::{JobId, TimerEdit, Trigger};
 
+use super::rights;
 use crate::world::{DAY_MS, HOUR_MS, World, job_ids};
 
 const KEYS: [&str; 4] = ["order-1", "order-2", "order-3", "order-4"];
@@ -17,6 +18,10 @@ pub fn change(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let owner = world.dice.weighted(&[(9, "shop"), (1, "ann")]);
     let mut change = TimerChange::new(ledger, world.dice.number(), job, owner, edits);
     change.at = world.now;
+    if world.dice.chance(2) {
+        // Its sender has read a ledger that was lost since.
+        change.request.0 += 1_000;
+    }
     change.may_change_others = world.dice.chance(30);
     entry.push(Command::Timer(TimerCommand::Change(change)));
 }
@@ -60,10 +65,10 @@ pub fn release(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
 
 /// Takes out the imported timers that may have run under the lost ledger.
 pub fn settle(world: &mut World, _: &Ledger, entry: &mut Vec<Command>) {
-    if world.lost.is_some() {
-        let runs = world.dice.some_of(30, world.timers.iter().map(|timer| (timer.job, timer.run_id())));
-        entry.push(Command::Timer(TimerCommand::Settle { runs, is_last: world.dice.chance(70) }));
-    }
+    let Some(lost) = &world.lost else { return };
+    let open = lost.open_runs().filter(|run| run.trigger.is_timer());
+    let runs = world.dice.some_of(50, open.map(|run| (run.job, run.id)));
+    entry.push(Command::Timer(TimerCommand::Settle { runs, is_last: world.dice.chance(70) }));
 }
 
 pub fn tidy(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
@@ -74,4 +79,5 @@ pub fn tidy(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
 pub fn dismiss(world: &mut World, _: &Ledger, entry: &mut Vec<Command>) {
     let Some(job) = world.timers.last().map(|timer| timer.job) else { return };
     entry.push(Command::Occurrence(OccurrenceCommand::DismissTimers { at: world.now, request: world.dice.request(), job }));
+    rights::maybe_audit(world, entry);
 }

@@ -35,6 +35,12 @@ pub fn open_session(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>
     });
 }
 
+/// The ledger must refuse the second one, because the index of the entry is the id of a session.
+pub fn open_two_sessions(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
+    open_session(world, ledger, entry);
+    open_session(world, ledger, entry);
+}
+
 fn runs_at(ledger: &Ledger, worker: &WorkerId) -> Vec<(RunId, Epoch)> {
     ledger.open_runs().filter(|run| ledger.worker_of(run) == Some(worker)).map(|run| (run.id, run.epoch)).collect()
 }
