@@ -32,7 +32,7 @@ pub fn live(seed: u64) {
         sim.ask(sim.leader().expect("a leader"), async |engine, _| _ = engine.transfer_leadership(None, Requester::default()).await);
         sim.run_until(sim.now_ms + 10_000).await;
 
-        assert!(sim.witness.ledger.runs_in("a") > 100, "the flood is over");
+        assert!(sim.witness.ledger.policies().runs_in("a") > 100, "the flood is over");
         let ticks = Vec::from_iter(sim.witness.history.rows.values().map(|(_, run)| run).filter(|run| run.job_name != "a/bulk"));
         let missed = ticks.iter().find(|run| run.state != RunState::Succeeded);
         check!(NobodyStarves, missed.is_none() && ticks.len() > 60, "of {} fires, this one did not run: {missed:?}", ticks.len());

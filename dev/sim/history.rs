@@ -105,7 +105,7 @@ impl History {
             for at in fires.between(lost_after, self.begun_after.expect("it has begun")) {
                 let covering = rows.iter().filter(|run| (run.skipped_from.unwrap_or(run.scheduled_at)..=run.scheduled_at).contains(&at));
                 let (gaps, repairs): (Vec<&Run>, Vec<&Run>) = covering.partition(|run| self.is_gap(run));
-                let is_repaired = !repairs.is_empty() || ledger.is_open_at(job.id, at);
+                let is_repaired = !repairs.is_empty() || ledger.occurrences().is_open_at(job.id, at);
                 check!(OutageIsRecorded, gaps.len() == 1 || gaps.is_empty() && is_repaired, "job {} at {at} has {gaps:?}", job.id);
             }
         }

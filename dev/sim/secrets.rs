@@ -64,7 +64,7 @@ impl Sim {
         let node = self.some_node();
         let folder = self.random.pick(&FOLDERS);
         let path = format!("{folder}/{NAME}");
-        if !self.witness.ledger.has_secret(&path) {
+        if !self.witness.ledger.secrets().has_secret(&path) {
             self.ask(node, async move |engine, _| drop(engine.set_secret(&path, Some(&value_at(&path)), Requester::default()).await));
         } else if let Some(job) = any(&mut self.random, self.witness.ledger.jobs_after(JobId(0))) {
             let mut job = job.unpack();

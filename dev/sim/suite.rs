@@ -332,7 +332,7 @@ fn a_clock_that_jumps_back_hides_no_fires_of_a_lost_ledger() {
             sim.run_until(sim.now_ms + 10).await;
         }
         sim.run_until(sim.now_ms + 2_000).await;
-        assert!(sim.witness.ledger.health().is_heir());
+        assert!(sim.witness.ledger.health().is_replacing_ledger());
         let leader = sim.leader().unwrap();
         for id in (1..=5).filter(|id| *id != leader).take(2) {
             sim.crash(id, Loss::Everything, sim.now_ms + 3_000);
@@ -342,7 +342,7 @@ fn a_clock_that_jumps_back_hides_no_fires_of_a_lost_ledger() {
         controller.clock.jump(-3_600_000);
         controller.is_clock_excused = true;
         sim.run_until(sim.now_ms + 15_000).await;
-        assert!(!sim.witness.ledger.health().is_heir());
+        assert!(!sim.witness.ledger.health().is_replacing_ledger());
     });
 }
 

@@ -153,7 +153,8 @@ impl Witness {
                 self.history.row(index, row);
             }
         }
-        let has_inherited = before.health().is_heir() && !self.ledger.health().is_heir() && self.ledger.restored().is_none();
+        let has_inherited =
+            before.health().is_replacing_ledger() && !self.ledger.health().is_replacing_ledger() && self.ledger.restored().is_none();
         if let Some(lost_after) = self.lost_after.filter(|_| has_inherited && !self.were_clocks_wrong) {
             self.history.check_gaps(&self.ledger, lost_after);
         }
@@ -259,6 +260,10 @@ impl Witness {
     }
 
     fn check_ledger(&self, effects: &[Effect]) {
+        // Such a fact would stay for ever, so a look now and then finds it.
+        if self.ledger.applied().is_multiple_of(16) {
+            assert_eq!(chrono_flow_ledger::facts_of_unknown_runs(&self.ledger), [], "the ledger has not forgotten these runs");
+        }
         let runs: BTreeSet<RunId> =
             effects.iter().filter_map(|effect| if let Effect::Run(run) = effect { Some(*run) } else { None }).collect();
         for run in runs.iter().filter_map(|run| self.ledger.open_run(*run)) {

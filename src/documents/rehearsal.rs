@@ -8,19 +8,13 @@ use chrono_flow_model::input::encoding::Text;
 use chrono_flow_model::input::tree::{self, BODY_VALUES_MAX};
 use chrono_flow_model::jobs::folder::{common_folder, folders_of, is_path};
 use chrono_flow_model::jobs::namer::{self, Namer};
-use chrono_flow_model::notifications::target::LIMITS_LEVEL;
+use chrono_flow_model::level;
 use chrono_flow_model::{DeliveryState, Grant, Notify, Permit, Permits, Rights, SpecText, Target, TargetKind, limits};
 
 use super::kinds::{AFTER, CALENDAR, HOOK, LOCK, LOCKS, NEEDS};
 use super::names::{There, names};
 use super::plan::{Action, Step};
 use super::settings::RULES_MAX;
-
-/// The level that all objects except jobs need, and the level for names such as `a//b` (`ledger::Command::level`).
-const SETTINGS_LEVEL: u32 = 3;
-const ODD_NAMES_LEVEL: u32 = 4;
-const LOCKS_LEVEL: u32 = 5;
-const CALENDARS_LEVEL: u32 = 6;
 
 pub type Targets = Vec<(String, Target, DeliveryState)>;
 
@@ -150,14 +144,14 @@ impl Rehearsal {
     fn check_level(&self, step: &Step) -> Result<(), String> {
         let Some(has) = self.level.filter(|has| *has < chrono_flow_model::level::level_max()) else { return Ok(()) };
         let needs = match step.job() {
-            Some(job) => SpecText::of(&job).map_or(1, |text| text.level()).max(if is_path(&job.name) { 1 } else { ODD_NAMES_LEVEL }),
+            Some(job) => SpecText::of(&job).map_or(1, |text| text.level()).max(if is_path(&job.name) { 1 } else { level::ODD_NAMES }),
             None if step.policy().is_some() || step.kind.key == HOOK => chrono_flow_model::level::TEAMS,
-            None if step.kind.key == LOCK => LOCKS_LEVEL,
-            None if step.kind.key == CALENDAR => CALENDARS_LEVEL,
+            None if step.kind.key == LOCK => level::FLOWS,
+            None if step.kind.key == CALENDAR => level::CALENDARS,
             None if step.fields.contains_key("owner") || step.grants().iter().any(Grant::is_of_teams) => chrono_flow_model::level::TEAMS,
-            None if step.fields.contains_key("folders") => LIMITS_LEVEL,
+            None if step.fields.contains_key("folders") => level::FOLDERS_OF_TARGETS,
             None if notify(step.fields.get("notify")).field_of_level_7().is_some() => chrono_flow_model::level::OCCURRENCES,
-            None => SETTINGS_LEVEL,
+            None => level::MESSAGES,
         };
         match has >= needs {
             true => Ok(()),

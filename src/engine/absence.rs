@@ -44,7 +44,7 @@ pub fn notes(ledger: &Ledger, commands: &[Command], stopping: &BTreeSet<SessionI
 
 fn expiry(ledger: &Ledger, session: &Arc<Session>, now: UnixMs) -> Option<Command> {
     let worker = &session.worker;
-    if ledger.stay_of(worker) == Stay::Temporary {
+    if ledger.workers().stay_of(worker) == Stay::Temporary {
         return Some(Command::ForgetWorker { at: now, worker: worker.clone(), author: "its invitation".into() });
     }
     let given_up = Absence::GivenUp { at: now, labels: ledger.labelled(session).labels.clone() };
@@ -79,7 +79,7 @@ pub fn is_missed(ledger: &Ledger, session: &Arc<Session>, has_runs: bool, now: U
     let worker = &session.worker;
     let has_vanished = ledger.value(ABSENCE, &worker.0) == Some(Absence::Vanished(session.id)) && !ledger.is_revoked(worker);
     let is_long_gone = session.ended_at.is_some_and(|at| now.since(at) >= STOPPED_MS_MAX) && !ledger.is_drained(worker);
-    match ledger.stay_of(worker) {
+    match ledger.workers().stay_of(worker) {
         Stay::Permanent => has_runs || has_vanished || is_long_gone,
         Stay::Expiring => has_runs || has_vanished || is_long_gone && is_owed_parts(ledger, session),
         Stay::Temporary => false,
@@ -90,14 +90,15 @@ pub fn is_missed(ledger: &Ledger, session: &Arc<Session>, has_runs: bool, now: U
 fn is_owed_parts(ledger: &Ledger, session: &Arc<Session>) -> bool {
     let (worker, session) = (&session.worker, ledger.labelled(session));
     let for_each = ledger.tied_jobs().filter(|(_, ties)| ties.fan_out.is_some_and(|fan_out| fan_out.each_worker));
-    let mut jobs =
-        for_each.filter_map(|(job, _)| ledger.job(job)).filter(|job| job.spec.is_enabled && ledger.runs_kind_of(&job.spec, &session));
+    let mut jobs = for_each
+        .filter_map(|(job, _)| ledger.job(job))
+        .filter(|job| job.spec.is_enabled && ledger.workers().runs_kind_of(&job.spec, &session));
     session.slots > 0 && !ledger.is_revoked(worker) && jobs.any(|job| would_get_part(ledger, &job.spec, worker, &session.labels))
 }
 
 fn would_get_part(ledger: &Ledger, job: &JobSpec, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
     selects(&job.worker_selector, worker, labels)
-        && ledger.allows_worker(&job.name, worker)
+        && ledger.workers().allows_worker(&job.name, worker)
         && ledger.invited_worker(worker).is_none_or(|invited| invited.limits.allow(&job.name))
 }
 

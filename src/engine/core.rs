@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
+use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitLimit, WaitingKind};
 use chrono_flow_model::jobs::folder::top_of;
-use chrono_flow_model::level::TIMERS;
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::time::secs_to_ms;
@@ -148,7 +147,7 @@ impl Core {
         *self = Core::new(self.settings, ledger);
     }
 
-    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the next fires, which every controller has up
+    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the next fires, which all have up
     /// to date. So the cost of a takeover depends on the number of open runs, not on the number of jobs.
     pub fn take_over(&mut self, ledger: &Ledger) {
         let next_fires = std::mem::take(&mut self.next_fires);
@@ -165,14 +164,14 @@ impl Core {
                     // The new revision says whether they must pass the gate, and which policies apply.
                     self.look_at_runs(
                         ledger,
-                        ledger.open_runs_of(id).filter(|run| run.assigned.is_none() || ledger.is_at_forbidden_worker(run)),
+                        ledger.open_runs_of(id).filter(|run| run.assigned.is_none() || ledger.policies().is_at_forbidden_worker(run)),
                     );
                 }
                 Effect::Run(id) => self.look_at_run(ledger, id),
                 Effect::Waiting(id) => {
                     self.releases.look_at_job(ledger, id);
                     self.rulings.extend(ledger.waiting_of(id).next().map(|_| id));
-                    let is_awaited = ledger.ties(id).is_some() || ledger.is_needed(id) || ledger.has_run_limit(id);
+                    let is_awaited = ledger.ties(id).is_some() || ledger.is_needed(id) || ledger.policies().has_run_limit(id);
                     if is_awaited || ledger.backfills_of(id).next().is_some() {
                         self.gate.look_again();
                     }
@@ -192,7 +191,7 @@ impl Core {
             }
         }
         if effects.contains(&Effect::Calendar) {
-            ledger.jobs_timed_by_calendars().for_each(|job| self.next_fires.refresh(ledger, job));
+            ledger.days().jobs_timed_by_calendars().for_each(|job| self.next_fires.refresh(ledger, job));
         }
         self.next_fires.advance(ledger);
     }
@@ -205,10 +204,10 @@ impl Core {
 
     /// Also asks back the runs that were assigned before a policy changed. Workers keep those that have started.
     fn look_at_runs<'a>(&mut self, ledger: &Ledger, runs: impl Iterator<Item = &'a Arc<OpenRun>>) {
-        let has_policies = ledger.policies().next().is_some();
+        let has_policies = ledger.policies().iter().next().is_some();
         for run in runs {
             self.look_at_run(ledger, run.id);
-            if has_policies && ledger.is_against_policy(run) {
+            if has_policies && ledger.policies().is_against_policy(run) {
                 self.staging.ask_back(run.id);
             }
         }
@@ -341,15 +340,15 @@ impl Core {
         let may_come = (fleet.sessions.is_empty() || !fleet.unheard.is_empty())
             && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         let mut by_job = Vec::from_iter(by_job);
-        by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.priority_of(*job)));
+        by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.policies().priority_of(*job)));
         for (job, runs) in by_job {
             let Some(job) = ledger.job(job) else { continue };
             let missed: BTreeSet<RunId> = too_late(ledger, &job, &runs, now).into_iter().map(|run| run.id).collect();
             looks += runs.len();
             // Behind the runs of other folders, a late run gets its turn at a full worker (PROTOCOL L3).
             let gets_turn = !self.waiting_folders.is_empty() && !self.waiting_folders.contains(top_of(&job.spec.name));
-            for run in runs.iter().filter(|run| !ledger.is_held_by_pause(run, now)) {
-                let is_late = now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s) && !ledger.is_of_timer(run.id);
+            for run in runs.iter().filter(|run| !ledger.gate().is_held_by_pause(run, now)) {
+                let is_late = now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s) && may_be_late(ledger, run);
                 if missed.contains(&run.id) && may_come {
                     continue;
                 } else if missed.contains(&run.id) {
@@ -358,7 +357,7 @@ impl Core {
                     let level = placement::level_for(ledger, job.id);
                     let (reason, cause) = fleet.why_nobody_from(level, &job.spec, now.since(run.start_at), holders.as_deref());
                     given_up.push((run.id, reason, cause));
-                } else if let Some(session) = fleet.choose_for_run(ledger, &job, run.id, is_late && !gets_turn) {
+                } else if let Some(session) = fleet.choose_for_run(ledger, &job, run, is_late && !gets_turn) {
                     assign.push(Assign { run: run.id, session, is_late });
                 }
             }
@@ -394,12 +393,12 @@ impl Core {
         for (_, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
             let Some((job, level)) = run.job(ledger).map(|job| (job.unpack(), job.level())) else { continue };
-            let level = if ledger.is_of_timer(id) { level.max(TIMERS) } else { level };
+            let level = level.max(ledger.kind_of(run).level_of_worker());
             // A run that was assigned late is caught up on purpose, so it has no deadline.
             let has_deadline =
                 if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
             let is_late = has_deadline && now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s);
-            let is_movable = !self.moved.contains_key(&id) && ledger.only_worker(run).is_none();
+            let is_movable = !self.moved.contains_key(&id) && ledger.gate().only_worker(run).is_none();
             if is_late || is_movable && index.take_room(fleet, &job.spec, level, &mut room) {
                 self.moved.insert(id, now);
                 self.staging.ask_back(id);
@@ -528,6 +527,11 @@ fn name_holders(ledger: &Ledger, reader: JobId, jobs: &[JobId]) -> Option<String
     }
 }
 
+/// Whether the wait of a run for a worker has a limit.
+fn may_be_late(ledger: &Ledger, run: &OpenRun) -> bool {
+    ledger.kind_of(run).wait_limit() != WaitLimit::None
+}
+
 /// Runs of one job that have waited too long for a worker, and must not start late.
 fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
     let deadline = now - secs_to_ms(job.spec.start_deadline_s);
@@ -539,7 +543,7 @@ fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -
             Trigger::Manual => MANUAL_WAIT_MS,
             _ => secs_to_ms(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)),
         };
-        now.since(run.start_at) > patience_ms && !ledger.is_of_timer(run.id)
+        now.since(run.start_at) > patience_ms && may_be_late(ledger, run)
     }));
     missed
 }

@@ -197,7 +197,7 @@ impl Leases {
         let (idle, holding): (Vec<_>, Vec<_>) = ledger.ended_sessions().partition(|session| staging.outstanding(session.id) == 0);
         let is_old = |session: &&Arc<Session>| session.ended_at.is_some_and(|ended_at| now.wall.since(ended_at) >= ENDED_KEPT_MS);
         let had_time = now.boot_ms - self.leads_since_boot_ms >= return_ms();
-        let may_expire = |session: &&Arc<Session>| had_time && ledger.stay_of(&session.worker) != Stay::Permanent;
+        let may_expire = |session: &&Arc<Session>| had_time && ledger.workers().stay_of(&session.worker) != Stay::Permanent;
         let sessions: Vec<SessionId> = idle.into_iter().filter(is_old).filter(may_expire).map(|session| session.id).collect();
         if !sessions.is_empty() {
             commands.push(Command::ForgetSessions { sessions });

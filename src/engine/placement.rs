@@ -6,15 +6,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
-use chrono_flow_ledger::{Ledger, Session};
+use chrono_flow_ledger::{Ledger, OpenRun, Session};
 use chrono_flow_model::containers::Backend;
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::level::{FLOWS, TIMERS, level_max};
+use chrono_flow_model::level::{FLOWS, level_max};
 use chrono_flow_model::rights::invitation;
 use chrono_flow_model::time::{MINUTE_MS, SECOND_MS};
 use chrono_flow_model::worker::{label_of, selector_text, selects};
 use chrono_flow_model::{
-    Code, Container, Job, JobId, JobSpec, Reason, RunId, SessionId, Wait, WaitKind, Warning, WorkerId, WorkerLimits, has_labels,
+    Code, Container, Job, JobId, JobSpec, Reason, SessionId, Wait, WaitKind, Warning, WorkerId, WorkerLimits, has_labels,
 };
 
 /// The longest wait of a manual run for a worker.
@@ -101,8 +101,8 @@ pub fn may_run(job: &JobSpec, labels: &BTreeMap<String, String>, folders: &[Box<
 /// Tells whether a worker can take a run of this job now.
 fn taker_of<'a>(roster: &'a Ledger, job: &'a JobSpec) -> impl Fn(&Health) -> bool + 'a {
     // Costly, and needed only while there are older workers.
-    let level = LazyCell::new(|| roster.level_to_run(job));
-    let suits = roster.suits(job);
+    let level = LazyCell::new(|| roster.workers().level_to_run(job));
+    let suits = roster.workers().suits(job);
     move |health| {
         let is_allowed = health.matches(job) && invitation::allow(health.folders(), &job.name) && suits(&health.session);
         health.takes_work && health.session.slots > 0 && is_allowed && (health.level >= level_max() || health.level >= *level)
@@ -111,22 +111,24 @@ fn taker_of<'a>(roster: &'a Ledger, job: &'a JobSpec) -> impl Fn(&Health) -> boo
 
 /// The wait of a job that matches connected workers, if a policy, `--run-as` or `--containers` keeps it from all of them.
 pub(super) fn lacking_worker(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
-    let suits = ledger.suits(job);
-    let matching = || ledger.sessions().filter(|session| ledger.matches(job, session));
+    let suits = ledger.workers().suits(job);
+    let matching = || ledger.sessions().filter(|session| ledger.workers().matches(job, session));
     if matching().any(|session| suits(session)) || matching().next().is_none() {
         return None;
     }
-    let allowed = matching().filter(|session| ledger.allows_worker(&job.name, &session.worker));
-    if let Some(nearest) = allowed.max_by_key(|session| ledger.runs_kind_of(job, session)) {
-        let text = match ledger.container_refusal(job, nearest) {
+    let allowed = matching().filter(|session| ledger.workers().allows_worker(&job.name, &session.worker));
+    if let Some(nearest) = allowed.max_by_key(|session| ledger.workers().runs_kind_of(job, session)) {
+        let text = match ledger.workers().container_refusal(job, nearest) {
             None => "a worker whose --run-as has a user for this job".into(),
-            Some(why) if ledger.runs_kind_of(job, nearest) => format!("a worker that allows its container. On {}, {why}", nearest.worker),
+            Some(why) if ledger.workers().runs_kind_of(job, nearest) => {
+                format!("a worker that allows its container. On {}, {why}", nearest.worker)
+            }
             Some(_) if job.container.is_some() => "a worker with --containers".into(),
             Some(_) => "a worker for jobs without `container`. One with --containers runs them only with --run-as".into(),
         };
         return Some(Wait { kind: WaitKind::Worker, text, locks: Vec::new() });
     }
-    let binding = ledger.policies_of(&job.name).filter(|(_, policy)| !policy.workers.is_empty());
+    let binding = ledger.policies().policies_of(&job.name).filter(|(_, policy)| !policy.workers.is_empty());
     let demands =
         Vec::from_iter(binding.map(|(folder, it)| format!("{} (`workers` in the policy of `{folder}`)", selector_text(&it.workers))));
     let own = if job.worker_selector.is_empty() { String::new() } else { format!(" with {}", selector_text(&job.worker_selector)) };
@@ -155,21 +157,22 @@ fn hidden_by(backend: Backend, job: &JobSpec) -> Option<Warning> {
 /// The warning for a job that `--containers`, the lack of it, or its rules keep from all workers, or of which a back end hides
 /// something. Workers that are away count, too.
 pub fn container_warning(ledger: &Ledger, job: &JobSpec) -> Option<Warning> {
-    if job.container.is_none() && !ledger.has_container_workers() {
+    if job.container.is_none() && !ledger.workers().has_container_workers() {
         return None;
     }
-    let is_candidate = |session: &&Arc<Session>| ledger.allows_worker(&job.name, &session.worker) && ledger.matches(job, session);
+    let is_candidate =
+        |session: &&Arc<Session>| ledger.workers().allows_worker(&job.name, &session.worker) && ledger.workers().matches(job, session);
     let candidates = || ledger.sessions().chain(ledger.ended_sessions()).filter(is_candidate);
-    let mut willing = candidates().filter(|session| ledger.container_refusal(job, session).is_none()).peekable();
+    let mut willing = candidates().filter(|session| ledger.workers().container_refusal(job, session).is_none()).peekable();
     if willing.peek().is_some() {
-        return willing.find_map(|session| hidden_by(ledger.accounts_of(session)?.containers.as_ref()?.backend, job));
+        return willing.find_map(|session| hidden_by(ledger.workers().accounts_of(session)?.containers.as_ref()?.backend, job));
     }
-    let warning = match candidates().find(|session| ledger.runs_kind_of(job, session)) {
+    let warning = match candidates().find(|session| ledger.workers().runs_kind_of(job, session)) {
         Some(session) => Code::RunsNowhere.warn(
             format!(
                 "No worker allows its container, so its runs fail. On {}, {}.",
                 session.worker,
-                ledger.container_refusal(job, session)?
+                ledger.workers().container_refusal(job, session)?
             ),
             "Change the job, or ask the owner of the worker to allow it.",
         ),
@@ -227,9 +230,10 @@ impl FleetIndex {
         let FleetIndex { labelled, folders, has_older_workers, takers } = self;
         // The stored level of a job does not cover the variables that it names.
         let has_older_workers = *has_older_workers.get_or_insert_with(|| sessions.values().any(|health| health.level < level_max()));
-        let level = if has_older_workers { level.max(roster.level_to_run(job)) } else { level };
+        let level = if has_older_workers { level.max(roster.workers().level_to_run(job)) } else { level };
         let invited_for = sessions.values().flat_map(Health::folders).cloned();
-        let folders = folders.get_or_insert_with(|| invited_for.chain(roster.folders_with_own_workers().map(Into::into)).collect());
+        let folders =
+            folders.get_or_insert_with(|| invited_for.chain(roster.workers().folders_with_own_workers().map(Into::into)).collect());
         let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
         let demand = (job.worker_selector.clone(), folder, job.user.as_deref().map(str::to_owned), level, ContainerDemand::of(job));
         takers.entry(demand).or_insert_with(|| {
@@ -342,9 +346,9 @@ impl Fleet {
     }
 
     /// Like `choose_for`, for a run that may be a retry.
-    pub(super) fn choose_for_run(&mut self, ledger: &Ledger, job: &Job, run: RunId, is_late: bool) -> Option<SessionId> {
-        let level = if ledger.is_of_timer(run) { TIMERS } else { level_for(ledger, job.id) };
-        let other = self.choose_other(&job.spec, ledger.failed_on(run), |health| health.level >= level);
+    pub(super) fn choose_for_run(&mut self, ledger: &Ledger, job: &Job, run: &OpenRun, is_late: bool) -> Option<SessionId> {
+        let level = level_for(ledger, job.id).max(ledger.kind_of(run).level_of_worker());
+        let other = self.choose_other(&job.spec, ledger.retries().failed_on(run.id), |health| health.level >= level);
         other.or_else(|| self.choose_from(level, ledger, job, is_late))
     }
 
@@ -386,12 +390,12 @@ impl Fleet {
         if let Some(wait) = lacking_worker(&self.roster, job) {
             return (Reason::NoWorker, format!("it waited {s} s for {}", wait.text));
         }
-        let suits = self.roster.suits(job);
+        let suits = self.roster.workers().suits(job);
         let mut fitting = self.sessions.values().filter(|health| health.matches(job)).peekable();
         let whom = if fitting.peek().is_some() {
             let allowed = Vec::from_iter(fitting.filter(|health| invitation::allow(health.folders(), &job.name) && suits(&health.session)));
             if let Some(newest) = allowed.iter().map(|health| health.level).max() {
-                if newest < self.roster.level_to_run(job).max(level) {
+                if newest < self.roster.workers().level_to_run(job).max(level) {
                     return (Reason::NoWorker, format!("all workers for this job had a version that is too old for it, for {s} s"));
                 }
                 let cause = match holders {

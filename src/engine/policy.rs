@@ -7,13 +7,11 @@ use chrono_flow_ledger::{Fate, Fire, Ledger, OpenRun, Skip, Waiting, WaitingFate
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::time::secs_to_ms;
-use chrono_flow_model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
+use chrono_flow_model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs, level};
 
 use super::gate::is_behind_parts;
 use super::placement::Fleet;
 
-/// The first level whose members can read a delayed fire (`Fate::Delay`).
-const DELAY_LEVEL: u32 = 3;
 /// The longest period of a frequent job.
 const FREQUENT_MS: i64 = 10_000;
 /// A leader that meets a fire this long after its instant was away at that time.
@@ -160,7 +158,7 @@ fn backlog_max(job: &Job) -> usize {
 
 /// The start time of a fire: its instant, plus up to `jitter_s`. The same fire always gets the same delay (PROTOCOL B11).
 fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
-    let has_jitter = job.spec.jitter_s > 0 && ledger.level() >= DELAY_LEVEL;
+    let has_jitter = job.spec.jitter_s > 0 && ledger.level() >= level::JITTER;
     let Some(cluster) = ledger.cluster().filter(|_| has_jitter) else { return scheduled_at };
     let id = RunId::of_launch(cluster, ledger.number(), job.id, scheduled_at, 1);
     // The last 62 bits of a run id are random, because they come from a hash.
@@ -178,7 +176,7 @@ pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Ve
     // Beside an open fan-out, `overlap` would skip the parts of a fire that is caught up.
     let is_caught_up = |fire: &&Waiting| fire.kind == WaitingKind::Queued || begins_backlog(&job, fire.scheduled_at, now);
     let awaits_parts = catches_up_in_turn(&job) && waiting.iter().any(is_caught_up) && ledger.fan_outs_of(id).next().is_some();
-    let is_free = job.spec.overlap == Overlap::Allow || !ledger.holds_up(waiting[0]) && !awaits_parts;
+    let is_free = job.spec.overlap == Overlap::Allow || !ledger.gate().holds_up(waiting[0]) && !awaits_parts;
     let ruled = if is_free { let_go_on(ledger, &job, &waiting, fleet, now) } else { rule_while_open(ledger, &job, &waiting, now) };
     ruled.into_iter().map(|(fire, fate)| (id, fire.scheduled_at, fire.id, fate)).collect()
 }

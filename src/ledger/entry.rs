@@ -4,7 +4,7 @@
 //! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
 use chrono_flow_model::jobs::folder::is_path;
-use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, level_max};
+use chrono_flow_model::level::{self, CALENDARS, FLOWS, OCCURRENCES, level_max};
 use chrono_flow_model::settings::{self, Setting, SettingValue};
 
 use super::command::{
@@ -40,7 +40,7 @@ impl Command {
         match self {
             Command::Raise { level } => *level,
             // The program writes only kinds that it knows. Level 2 keeps any other one as a text.
-            Command::Put { kind, .. } => settings::named(kind).map_or(2, |kind| kind.level),
+            Command::Put { kind, .. } => settings::named(kind).map_or(level::SETTINGS, |kind| kind.level),
             Command::Flow(
                 FlowCommand::Start { .. }
                 | FlowCommand::Values { .. }
@@ -72,7 +72,7 @@ impl Command {
                 | OccurrenceCommand::Lost { .. }
                 | OccurrenceCommand::Gaps { .. },
             ) => OCCURRENCES,
-            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
+            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => level::MESSAGES,
             Command::Tell(
                 NotificationUpdate::Runs { .. }
                 | NotificationUpdate::Cluster { .. }
@@ -80,10 +80,10 @@ impl Command {
                 | NotificationUpdate::Arrived { .. }
                 | NotificationUpdate::GivenUp { .. }
                 | NotificationUpdate::Failing { .. },
-            ) => 3,
-            Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => chrono_flow_model::level::STAYS,
-            Command::Tell(NotificationUpdate::Deadlines { .. }) => chrono_flow_model::level::OCCURRENCES,
-            Command::Secret(SecretCommand::Reseal { .. } | SecretCommand::Used(_)) => chrono_flow_model::level::TEAMS,
+            ) => level::MESSAGES,
+            Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => level::STAYS,
+            Command::Tell(NotificationUpdate::Deadlines { .. }) => level::OCCURRENCES,
+            Command::Secret(SecretCommand::Reseal { .. } | SecretCommand::Used(_)) => level::TEAMS,
             Command::Timer(
                 TimerCommand::Change(_)
                 | TimerCommand::Release { .. }
@@ -92,13 +92,14 @@ impl Command {
                 | TimerCommand::Settle { .. }
                 | TimerCommand::Recorded { .. }
                 | TimerCommand::Import { .. },
-            ) => chrono_flow_model::level::TIMERS,
-            Command::Images(_) => chrono_flow_model::level::CONTAINERS,
-            Command::ForgetOutput { .. } => 3,
-            Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
+            ) => level::TIMERS,
+            Command::Images(_) => level::CONTAINERS,
+            Command::ForgetOutput { .. } => level::MESSAGES,
+            Command::ForgiveClock(_) => level::FORGIVEN_CLOCKS,
+            Command::ImportSettings(_) | Command::Resume { .. } => level::RECORDED_SETTINGS,
             Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {
                 Fate::Launch { .. } | Fate::Defer => level,
-                Fate::Delay { .. } => level.max(3),
+                Fate::Delay { .. } => level.max(level::JITTER),
             }),
             Command::Resolve { fires, .. } => fires.iter().fold(1, |level, (.., fate)| match fate {
                 WaitingFate::Launch { .. }
@@ -106,12 +107,12 @@ impl Command {
                 | WaitingFate::Skip { .. }
                 | WaitingFate::Queue
                 | WaitingFate::Replace => level,
-                WaitingFate::Delay { .. } => level.max(3),
+                WaitingFate::Delay { .. } => level.max(level::JITTER),
             }),
             Command::Write(write) => match &write.change {
                 Change::Create(definition) | Change::Replace { definition, .. } | Change::PutByName { definition, .. } => {
                     // Below level 4, `apply` would put a name such as `a//b` into the folder `a`.
-                    definition.text.level().max(if is_path(&definition.name) { 1 } else { 4 })
+                    definition.text.level().max(if is_path(&definition.name) { 1 } else { level::ODD_NAMES })
                 }
                 Change::Delete { .. } => 1,
                 Change::ForceDelete { .. } => FLOWS,

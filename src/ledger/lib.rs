@@ -17,14 +17,14 @@
 //!
 //! `engine` decides what to do with this state. The workers know the state of running processes.
 //!
-//! - `state`: the ledger, with `packed` jobs and the `messages` to send. `command`: the ways to change it. `apply`: their rules.
-//! - `ties`: the edges and locks of jobs. `groups`: the flows and fan-outs that they lead to.
-//! - `occurrences`: the health of jobs, their alarms, and the work that others need.
-//! - `calendars`: working days, moves and skips. `backfills`: their cursors, and the last successes.
-//! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
-//! - `audit`: the records that wait for the database. `secrets`: the sealed values that jobs name.
-//! - `teams`: the indexes for the policies of folders. `timers`: later runs, and the deliveries of hooks.
-//! - `maps`: a map, keys and orders that make it faster and smaller.
+//! The crate has three layers. `apply` has the rules that change the ledger, and `read` answers questions about it. Below them is its state:
+//!
+//! - `state` is the `Ledger` itself, with `packed` jobs, sessions and each `open_run`. `kind` has the rules for the kinds of runs.
+//! - Its parts own their maps, and know nothing of each other:
+//!   - Work: `ties` between jobs, `groups` for flows and fan-outs, `retries`, `timers`, `backfills`, and `inherited` from a lost ledger.
+//!   - Results: `occurrences` has health and alarms, `messages` the outbox, and `coverage` the last successes.
+//!   - Configuration: `calendars`, earlier `zones`, the policies of `teams`, and the `audit`.
+//! - `command`: the ways to change it. `entry` and `snapshot`: commands and state as bytes. `maps`: helpers that make it faster and smaller.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
@@ -33,42 +33,45 @@ mod audit;
 mod backfills;
 mod calendars;
 mod command;
+mod coverage;
 mod entry;
 mod groups;
-mod labels;
+mod inherited;
+mod kind;
 mod maps;
 mod messages;
 mod occurrences;
+mod open_run;
 mod packed;
-mod secrets;
+mod read;
+mod retries;
 mod snapshot;
 mod state;
 mod teams;
 mod ties;
 mod timers;
+mod zones;
 
+pub use apply::facts::facts_of_unknown_runs;
 pub use backfills::OpenBackfill;
+pub use calendars::Calendars;
 pub use command::{
-    Assign, Audit, Begin, CalendarCommand, Change, Closing, Command, Decide, Effect, Fate, Fire, FlowCommand, ForeignRun, Forgive, Import,
-    Imported, Lane, NotificationUpdate, Reply, Request, Skip, Unfit, WaitingFate, Write, Written,
+    Assign, Audit, Begin, CalendarCommand, Change, Closing, Command, Decide, Effect, Fate, Fire, FlowCommand, ForeignRun, Forgive, Gap,
+    Import, Imported, Lane, LostWork, NotificationUpdate, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction, Reply, Request,
+    SecretCommand, Skip, TimerChange, TimerCommand, TimerResult, Unfit, WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use groups::{End, Group, Member};
+pub use kind::{OnPause, PlaceLimit, RunKind, RunOrigin, RunRole, WaitLimit};
 pub use maps::Shares;
 pub use messages::{About, Message};
-pub use packed::{Definition, Head, PackedJob};
-pub use snapshot::SnapshotError;
-pub use state::{Assignment, Floor, Forgiven, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, Waiting, WaitingKind};
-pub use ties::{Link, Ties};
-
-pub use apply::hold::Restored;
-pub use apply::import::SettingsOrigin;
-pub use apply::occurrences::selection::Selection;
-pub use calendars::Calendars;
-pub use command::{Gap, LostWork, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction, SecretCommand};
 pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, TimerCount, deadline};
-pub use state::SettingsMap;
-
-pub use apply::timers::runs::TimerHold;
-pub use command::{TimerChange, TimerCommand, TimerResult};
+pub use open_run::{Assignment, OpenRun, Waiting, WaitingKind};
+pub use packed::{Definition, Head, PackedJob};
+pub use read::earlier_ledger::{Restored, SettingsOrigin};
+pub use read::selection::Selection;
+pub use read::timers::TimerHold;
+pub use snapshot::SnapshotError;
+pub use state::{Floor, Forgiven, Jobs, Ledger, Output, PartialDecision, Session, SettingsMap};
+pub use ties::{Link, Ties};
 pub use timers::{TimerNews, TimerState};

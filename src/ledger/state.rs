@@ -14,20 +14,27 @@ use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::settings::{DRAINED, FOLDER, Setting};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
-    ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
+    ClusterId, Folder, Job, JobId, JobRecord, PausedBy, Revision, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
 };
 
 use super::audit::AuditLog;
-use super::backfills::PastState;
+use super::backfills::Backfills;
 use super::calendars::Calendars;
-use super::command::{Lane, Unfit, Written};
+use super::command::{Lane, Request, Unfit, Written};
+use super::coverage::Coverage;
 use super::groups::FlowState;
+use super::inherited::{AdoptedRuns, LostTimers};
 use super::maps::{FolderCounts, SettingKey, Tree};
-use super::messages::NotificationState;
-use super::occurrences::WorkState;
+use super::messages::{ClusterAlarms, Outbox};
+use super::occurrences::deadline::Watches;
+use super::occurrences::{Alarms, BackfillFailures, Digests, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips};
+use super::open_run::{OpenRun, Waiting};
 use super::packed::PackedJob;
+use super::retries::Retries;
 use super::teams::Teams;
+use super::ties::TieIndex;
 use super::timers::TimerState;
+use super::zones::EarlierZones;
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
 pub type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
@@ -91,13 +98,36 @@ pub struct Ledger {
     /// Recorded runs whose output is not in the database yet.
     pub(super) outputs: OrdMap<RunId, Output>,
 
-    pub(super) notifications: NotificationState,
+    // Each of these parts owns its maps. Rules change them only through its methods.
+    pub(super) ties: TieIndex,
     pub(super) flows: FlowState,
-    pub(super) calendars: Calendars,
-    pub(super) past: PastState,
-    pub(super) work: WorkState,
-    pub(super) teams: Teams,
+    pub(super) retries: Retries,
     pub(super) timers: TimerState,
+    pub(super) backfills: Backfills,
+    pub(super) coverage: Coverage,
+    pub(super) zones: EarlierZones,
+    pub(super) adopted: AdoptedRuns,
+    pub(super) lost_timers: LostTimers,
+
+    pub(super) health: Healths,
+    pub(super) alarms: Alarms,
+    pub(super) overlap_skips: OverlapSkips,
+    pub(super) left_out_steps: LeftOutSteps,
+    pub(super) backfill_failures: BackfillFailures,
+    pub(super) digests: Digests,
+    pub(super) watches: Watches,
+    pub(super) needed: Needed,
+    pub(super) repairs: EndedRepairs,
+
+    pub(super) outbox: Outbox,
+    pub(super) cluster_alarms: ClusterAlarms,
+
+    // These follow from the settings.
+    pub(super) calendars: Calendars,
+    pub(super) teams: Teams,
+
+    /// The last invariant that did not hold, with the time.
+    pub(super) broken: Option<(UnixMs, Box<str>)>,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
@@ -154,60 +184,6 @@ pub struct Output {
     pub worker: WorkerId,
     /// The index at which the run was closed.
     pub closed_at: u64,
-}
-
-/// A run that is launched and has not ended.
-#[derive(Clone, Debug, PartialEq)]
-pub struct OpenRun {
-    pub id: RunId,
-    pub job: JobId,
-    pub trigger: Trigger,
-    /// This run, or the first of its attempts, is a manual run, or the root run of a backfill or a timer.
-    pub is_by_hand: bool,
-    pub retry_of: Option<RunId>,
-    pub scheduled_at: UnixMs,
-    /// The earliest start: the instant, or the end of the delay before a retry.
-    pub start_at: UnixMs,
-    pub attempt: u32,
-    /// Earlier attempts that were lost with their workers.
-    pub losses: u32,
-    pub assigned: Option<Assignment>,
-    /// The last epoch of an assignment. 0 if there was none.
-    pub epoch: Epoch,
-    /// Set when the run was asked to end.
-    pub cancel: Option<Reason>,
-    /// Set when the job was paused or deleted: the run is taken back unless it has started (PROTOCOL B5).
-    pub recalled: Option<Reason>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Assignment {
-    pub session: SessionId,
-    pub epoch: Epoch,
-    /// The revision that the worker got. It stays until the assignment ends (PROTOCOL B6).
-    pub job: PackedJob,
-    /// The guardian kills the run when the lease lapses (PROTOCOL C5).
-    pub dies_with_lease: bool,
-}
-
-/// A fire that waits for an open run of its job.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Waiting {
-    pub id: RunId,
-    pub job: JobId,
-    pub trigger: Trigger,
-    pub scheduled_at: UnixMs,
-    pub kind: WaitingKind,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum WaitingKind {
-    /// It is decided at its instant.
-    Deferred,
-    /// It launches when the open run has ended.
-    Queued,
-    /// It launches when the open run has ended, and that run was asked to end.
-    Replacing,
 }
 
 /// A session of a worker. A closed session is kept while a run refers to it, because only its worker knows what happened to that run.
@@ -344,6 +320,11 @@ impl Ledger {
     pub fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
         let found = self.settings.range(SettingKey(wanted, "")..).take_while(move |((kind, _), _)| **kind == *wanted);
         found.map(|((_, key), value)| (&**key, value))
+    }
+
+    /// Whether this request was applied before, and is still remembered (PROTOCOL A3).
+    pub fn has_made(&self, request: &Request) -> bool {
+        self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
     }
 
     // ---- deciding

@@ -1,8 +1,13 @@
 //! The fields of a job that tie it to other jobs and to locks. Few jobs have any, so the ledger keeps them parsed.
 
-use chrono_flow_model::{FanOut, JobId, On, Stage};
+use std::sync::Arc;
 
-use super::packed::PackedJob;
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use crate::maps::{read_map, within};
+use crate::packed::PackedJob;
+use chrono_flow_model::{FanOut, JobId, On, Stage, UnixMs};
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Ties {
@@ -59,4 +64,80 @@ impl Ties {
     pub fn waits(&self) -> bool {
         !self.locks.is_empty() || !self.needs.is_empty()
     }
+}
+
+/// The ties of all jobs, and the way back along their edges. It follows from the jobs, except for `joined`, which is a format of level 7.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct TieIndex {
+    /// The time since which a step has had its parents, if that is before its revision.
+    #[serde(deserialize_with = "read_map")]
+    joined: OrdMap<JobId, UnixMs>,
+    #[serde(skip)]
+    ties: OrdMap<JobId, Arc<Ties>>,
+    /// Parent and child, by `after`.
+    #[serde(skip)]
+    children: OrdSet<(JobId, JobId)>,
+    /// The same by `needs`.
+    #[serde(skip)]
+    needers: OrdSet<(JobId, JobId)>,
+}
+
+impl TieIndex {
+    pub fn of(&self, job: JobId) -> Option<&Arc<Ties>> {
+        self.ties.get(&job)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (JobId, &Arc<Ties>)> {
+        self.ties.iter().map(|(job, ties)| (*job, ties))
+    }
+
+    pub fn children_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
+        below(&self.children, job)
+    }
+
+    pub fn needers_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
+        below(&self.needers, job)
+    }
+
+    /// The jobs that others name in `after`, once for each edge. They may be deleted.
+    pub fn parents(&self) -> impl Iterator<Item = JobId> {
+        self.children.iter().map(|(parent, _)| *parent)
+    }
+
+    /// The same for `needs`.
+    pub fn needed(&self) -> impl Iterator<Item = JobId> {
+        self.needers.iter().map(|(needed, _)| *needed)
+    }
+
+    pub fn joined_at(&self, step: JobId) -> Option<UnixMs> {
+        self.joined.get(&step).copied()
+    }
+
+    pub fn set_joined_at(&mut self, step: JobId, since: Option<UnixMs>) {
+        match since {
+            Some(since) => drop(self.joined.insert(step, since)),
+            // Looks first, because a write copies a part of the map.
+            None if self.joined.contains_key(&step) => drop(self.joined.remove(&step)),
+            None => {}
+        }
+    }
+
+    /// Follows a job that was written or deleted. Returns its earlier ties.
+    pub fn update(&mut self, id: JobId, job: Option<&PackedJob>) -> Option<Arc<Ties>> {
+        let old = self.ties.remove(&id);
+        for link in old.iter().flat_map(|old| old.links()) {
+            self.children.remove(&(link.id, id));
+            self.needers.remove(&(link.id, id));
+        }
+        if let Some(ties) = job.and_then(Ties::of) {
+            self.children.extend(ties.parents().map(|parent| (parent, id)));
+            self.needers.extend(ties.needs.iter().map(|(link, _)| (link.id, id)));
+            self.ties.insert(id, Arc::new(ties));
+        }
+        old
+    }
+}
+
+fn below(edges: &OrdSet<(JobId, JobId)>, job: JobId) -> impl Iterator<Item = JobId> {
+    within(edges, (job, JobId(i64::MIN))..=(job, JobId(i64::MAX))).map(|(_, child)| *child)
 }

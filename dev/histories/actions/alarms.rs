@@ -68,7 +68,7 @@ pub fn overdue_steps(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command
 /// Begins and judges the days of `finish_by`. They last only seconds, so that a history has many.
 pub fn deadlines(world: &mut World, ledger: &Ledger, entry: &mut Vec<Command>) {
     let mut jobs = Vec::new();
-    for (job, watch) in ledger.watches() {
+    for (job, watch) in ledger.watches().iter() {
         if let Some(update) = deadline_update(world, job, watch) {
             jobs.push((job, watch.version, update));
         }

@@ -72,7 +72,7 @@ impl Oracle {
                     let is_stored = after.marks(moved.job_id).moves_from.get(&moved.from).is_some_and(|it| **it == *moved);
                     let Some(fires) = self.fires.get_mut(&moved.job_id).filter(|_| is_stored) else { continue };
                     fires.moves.insert(moved.from, moved.to);
-                    let is_passed = Some(moved.to) > before.health().heir_after() && moved.to <= after.decided_up_to(moved.job_id);
+                    let is_passed = Some(moved.to) > before.health().replacing_since() && moved.to <= after.decided_up_to(moved.job_id);
                     fires.landed.extend(is_passed.then_some(moved.to));
                 }
             }

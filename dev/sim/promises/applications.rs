@@ -25,15 +25,19 @@ impl User<'_> {
         let ledger = self.sim.witness.ledger.clone();
         // Most timers are for roots, and join others.
         let busy = any(&mut self.random, ledger.timers().jobs()).filter(|_| self.random.chance(30));
-        let id = busy.unwrap_or(if self.random.chance(90) { ledger.root_of(job.id) } else { job.id });
+        let id = busy.unwrap_or(if self.random.chance(90) { ledger.graph().root_of(job.id) } else { job.id });
         self.job = Some(id);
         match self.random.below(100) {
             0..=34 => self.set_timers(id),
             35..=74 => self.follow_up()?,
             75..=90 => self.use_hook(ledger.job(id).filter(|job| job.spec.after.is_empty())?),
             choice => {
-                let failing = ledger.jobs_in_trouble().map(|(job, _)| job).filter(|job| ledger.undone_timers(*job).is_some());
-                let job = ledger.root_of(any(&mut self.random, failing)?);
+                let failing = ledger
+                    .occurrences()
+                    .jobs_in_trouble()
+                    .map(|(job, _)| job)
+                    .filter(|job| ledger.occurrences().undone_timers(*job).is_some());
+                let job = ledger.graph().root_of(any(&mut self.random, failing)?);
                 let me = self.with_key();
                 self.job = Some(job);
                 if choice < 98 {

@@ -110,7 +110,8 @@ impl Sim {
             check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?} {:?} {:#?}", ledger.timers().all().next(), waits());
             let has_containers = self.workers.iter().any(|it| it.agent.is_some() && !it.containers.backend.containers.is_empty());
             let is_back = !has_containers && self.workers.iter().all(|worker| worker.commands().next().is_none());
-            let is_recorded = ledger.unrecorded_len() == 0 && !ledger.health().is_heir() && ledger.health().doubted().next().is_none();
+            let is_recorded =
+                ledger.unrecorded_len() == 0 && !ledger.health().is_replacing_ledger() && ledger.health().doubted().next().is_none();
             let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && with_timers.is_empty() && is_recorded && is_back;
             quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
 
@@ -144,8 +145,8 @@ impl Sim {
         let ledger = self.witness.ledger.clone();
         let open = ledger.open_runs().map(|run| (run.id, run.job)).chain(ledger.waiting().map(|fire| (fire.id, fire.job)));
         let jobs = open.filter(|(run, _)| ledger.key_of(*run).is_some()).map(|(_, job)| job).chain(ledger.timers().jobs());
-        let roots = BTreeSet::from_iter(jobs.map(|job| ledger.root_of(job)));
-        for job in ledger.jobs_after(JobId(0)).map(|job| job.unpack()).filter(|job| roots.contains(&ledger.root_of(job.id))) {
+        let roots = BTreeSet::from_iter(jobs.map(|job| ledger.graph().root_of(job)));
+        for job in ledger.jobs_after(JobId(0)).map(|job| job.unpack()).filter(|job| roots.contains(&ledger.graph().root_of(job.id))) {
             let mut spec = JobSpec { is_enabled: true, ..job.spec.clone() };
             spec.needs.retain(|_| waited_ms < NEEDS_MS_MAX);
             // The schedule stays on for the timers. With a higher priority, it could keep a lock from their steps for ever.

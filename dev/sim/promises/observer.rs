@@ -138,7 +138,7 @@ impl Observer {
         for (_, message) in ledger.messages() {
             let About::Jobs { event, runs, .. } = &message.about else { continue };
             for (_, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
-                if let Some(news) = ledger.detail(message, run).and_then(|detail| news_of(detail.remark.as_ref()?)) {
+                if let Some(news) = ledger.notifications().detail(message, run).and_then(|detail| news_of(detail.remark.as_ref()?)) {
                     let target = message.target.to_string();
                     self.story.digests.push(Digest { at: now.0, target, job: run.job_id.0, due: run.scheduled_at.0, news });
                     continue;
@@ -150,11 +150,12 @@ impl Observer {
                     event: if is_ping { "ping" } else { event.name() }.into(),
                     job: run.job_id.0,
                     due: run.scheduled_at.0,
-                    deadline: match ledger.detail(message, run).map(|detail| (&detail.remark, detail.alarm_since)) {
+                    deadline: match ledger.notifications().detail(message, run).map(|detail| (&detail.remark, detail.alarm_since)) {
                         Some((Some(ledger::Remark::Deadline(judged)), None)) if *event == Event::Overdue => Some(judged.day.deadline.0),
                         _ => None,
                     },
                     is_of_backfill: ledger
+                        .notifications()
                         .detail(message, run)
                         .is_some_and(|detail| detail.backfill.is_some() && detail.remark.iter().any(|it| it.is_notice())),
                 });
@@ -210,7 +211,9 @@ impl Sim {
             let updates = [NotificationUpdate::Seal { messages: numbers(true) }, NotificationUpdate::Arrived { messages: numbers(false) }];
             commands.extend(updates.map(ledger::Command::Tell));
         }
-        commands.extend(ledger.reminders(at).map(|job| ledger::Command::Occurrence(OccurrenceCommand::Remind { at, jobs: vec![job] })));
+        commands.extend(
+            ledger.notifications().reminders(at).map(|job| ledger::Command::Occurrence(OccurrenceCommand::Remind { at, jobs: vec![job] })),
+        );
         let leader = self.leader().filter(|_| !commands.is_empty())?;
         let node = self.controllers[&leader].life.as_ref()?.node.clone();
         self.ask(leader, async move |_, _| drop(node.propose(encode_entry(&commands)).await));

@@ -26,7 +26,7 @@ pub fn policy(random: &mut Random) -> Policy {
 pub fn check_assignments(before: &Ledger, after: &Ledger) {
     let is_of_folder = |run: &OpenRun| run.assigned.as_ref().is_some_and(|it| it.job.head().name.starts_with(FOLDER));
     // A lost ledger has assigned the adopted runs.
-    let assigned = Vec::from_iter(after.open_runs().filter(|run| is_of_folder(run) && !after.is_adopted(run.id)));
+    let assigned = Vec::from_iter(after.open_runs().filter(|run| is_of_folder(run) && !after.earlier_ledger().is_adopted(run.id)));
     for run in assigned.iter().filter(|run| before.open_run(run.id).is_none_or(|old| old.epoch != run.epoch)) {
         let worker = after.worker_of(run).expect("an assigned run has a worker");
         let is_allowed =

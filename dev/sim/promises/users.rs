@@ -65,7 +65,7 @@ impl User<'_> {
             self.create(jobs.iter().map(|job| job.head().name.to_owned()).collect());
             return None;
         }
-        if self.sim.seed >= policies::FROM_SEED && self.random.chance(if ledger.policies().next().is_some() { 4 } else { 50 }) {
+        if self.sim.seed >= policies::FROM_SEED && self.random.chance(if ledger.policies().iter().next().is_some() { 4 } else { 50 }) {
             let policy = policies::policy(&mut self.random);
             self.send("PATCH /folders/{path}", async move |engine| engine.set_policy(folder_path(), policy, me()).await);
             return None;
@@ -81,7 +81,7 @@ impl User<'_> {
         match self.random.below(100) {
             0..=14 => self.edit(job),
             15..=21 => self.start(job.id),
-            22..=39 => self.plan(ledger.root_of(job.id))?,
+            22..=39 => self.plan(ledger.graph().root_of(job.id))?,
             40..=45 => self.cancel()?,
             46..=81 => self.repair()?,
             _ => self.administer()?,
@@ -91,7 +91,7 @@ impl User<'_> {
 
     fn change_secret(&mut self) {
         let path = format!("{}{}", self.random.pick(&["", FOLDER]), secrets::NAME);
-        let value = (!self.sim.witness.ledger.has_secret(&path)).then(|| secrets::value_at(&path));
+        let value = (!self.sim.witness.ledger.secrets().has_secret(&path)).then(|| secrets::value_at(&path));
         let route = if value.is_some() { "PUT /secrets/{path}" } else { "DELETE /secrets/{path}" };
         self.send(route, async move |engine| engine.set_secret(&path, value.as_deref(), me()).await);
     }
@@ -254,7 +254,7 @@ impl User<'_> {
         let mut steps = vec![job_id];
         if super::is_steered(self.sim.seed) && self.random.chance(30) {
             let ledger = &self.sim.witness.ledger;
-            steps.extend(any(&mut self.random, ledger.later_steps(ledger.root_of(job_id))).filter(|other| *other != job_id));
+            steps.extend(any(&mut self.random, ledger.later_steps(ledger.graph().root_of(job_id))).filter(|other| *other != job_id));
         }
         let (route, ask, request) = match self.random.below(12) {
             0 => ("POST /runs/{run}/repeat", Ask::Redo, RepairRequest::Repeat),

@@ -68,7 +68,8 @@ pub async fn choose(inner: &EngineState, job: &Job, only: Only, span: Range<Unix
     let mut past = past?;
     past.unknown.extend(ledger.restored().map(|it| (it.backup_at.max(job.created_at) + 1, it.resumed_after.unwrap_or(UnixMs::MAX))));
     // A new ledger has not recorded its gaps yet (PROTOCOL A5).
-    past.unknown.extend(ledger.health().heir_after().filter(|_| ledger.restored().is_none()).map(|until| (job.effective_from + 1, until)));
+    past.unknown
+        .extend(ledger.health().replacing_since().filter(|_| ledger.restored().is_none()).map(|until| (job.effective_from + 1, until)));
     let (mut chosen, mut known) = (Chosen::default(), BTreeSet::new());
     for &Due { at, moved_from } in due {
         let places = [Some(at), moved_from, past.moved.get(&moved_from.unwrap_or(at)).copied()];

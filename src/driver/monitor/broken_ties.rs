@@ -97,7 +97,7 @@ fn of_jobs(code: TroubleCode, lead: &str, impact: &str, namers: Vec<(String, Str
 /// It lasts as long as a flow from that time could be resumed, and as long as one is open.
 fn broken_invariant(ledger: &Ledger) -> Option<Trouble> {
     let lasts = |at: UnixMs| ledger.watermark().since(at) <= FLOW_KEPT_MS || ledger.open_flows().any(|(_, flow)| flow.scheduled_at <= at);
-    let (at, what) = ledger.broken_invariant().filter(|(at, _)| lasts(*at))?;
+    let (at, what) = ledger.occurrences().broken_invariant().filter(|(at, _)| lasts(*at))?;
     Some(
         trouble(TroubleCode::LedgerInconsistent, &format!("at {at}, the ledger was inconsistent: {what}"))
             .means("This is a bug. A flow of that time may hang, or lack a step or a message.")

@@ -67,7 +67,7 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
         let is_known = |id| ledger.session(id).is_none() || overlaid.volatile.workers.has_told_starts(id, overlaid.clock.boot_ms());
         let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false), is_known);
         let steps = overdue_steps(ledger, now);
-        let jobs = Vec::from_iter(ledger.reminders(now).take(TOLD_MAX));
+        let jobs = Vec::from_iter(ledger.notifications().reminders(now).take(TOLD_MAX));
         let commands = [
             (!runs.is_empty()).then_some(Command::Tell(NotificationUpdate::Runs { at: now, runs })),
             (!steps.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Overdue { at: now, steps })),
@@ -126,7 +126,7 @@ fn out_of_time(
     let flows = ledger.open_flows().map(|(id, flow)| (id, flow.job(), flow.scheduled_at));
     for (id, job, _) in open.chain(waiting).chain(flows).filter(|(.., at)| now.since(*at) > YOUNG_MS) {
         let rule = rules.entry(job).or_insert_with(|| ledger.packed_job(job).and_then(|job| ledger.rule_of(job)));
-        let (Some(rule), Some(run)) = (rule, ledger.watched_run(id)) else { continue };
+        let (Some(rule), Some(run)) = (rule, ledger.notifications().watched_run(id)) else { continue };
         let run = Run { flow: ledger.membership(id).cloned().map(Box::new), ..if run.id == id { seen(run) } else { run } };
         let new = rule.out_of_time(&run, now).chain(stall(ledger, rule, &run, now)).filter(|event| !ledger.was_told(job, *event));
         let may_have_started = || ledger.open_run(id).and_then(|open| open.assigned.as_ref()).is_some_and(|at| !is_known(at.session));

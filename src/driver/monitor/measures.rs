@@ -58,7 +58,7 @@ impl EngineState {
     fn choose(&self, ledger: &Ledger, troubled: Vec<JobId>, jobs_max: usize) -> Vec<JobId> {
         let mut first = self.late(ledger, self.clock.wall());
         first.extend(troubled);
-        first.extend(ledger.watches().filter(|(_, watch)| watch.is_overdue()).map(|(job, _)| job));
+        first.extend(ledger.watches().iter().filter(|(_, watch)| watch.is_overdue()).map(|(job, _)| job));
         let others = ledger.jobs_after(JobId(i64::MIN)).filter(|job| !first.contains(&job.head().id));
         let jobs = first.iter().filter_map(|id| ledger.packed_job(*id)).chain(others).map(|job| job.head());
         if !self.has_metrics_reserves {
@@ -95,7 +95,7 @@ impl EngineState {
 
     /// The jobs in trouble. During an upgrade, the ledger does not have them yet, so the history stands in.
     async fn troubles_of_jobs(&self, ledger: &Ledger, jobs_max: usize) -> BTreeMap<JobId, Arc<JobHealth>> {
-        let mut troubles = BTreeMap::from_iter(ledger.jobs_in_trouble());
+        let mut troubles = BTreeMap::from_iter(ledger.occurrences().jobs_in_trouble());
         if (ledger.level() < OCCURRENCES || ledger.health().is_recalling())
             && let Ok(Ok((earlier, _))) = tokio::time::timeout(RECALL_WAIT, Reader::strict(self).troubles(JobId(0), jobs_max as u32)).await
         {
@@ -136,7 +136,7 @@ impl EngineState {
             let is_missed = missed.is_some() && !ledger.open_runs_of(*id).any(|run| has_started(&run));
             // This fire is overdue and has no decision, so deciding has stopped.
             let undecided = search::next_run(ledger, &job, ledger.decided_up_to(*id)).filter(|due| now.since(*due) > BEHIND_MS);
-            let misses_deadline = ledger.watch(*id).is_some_and(|watch| watch.is_overdue());
+            let misses_deadline = ledger.watches().of(*id).is_some_and(|watch| watch.is_overdue());
             Some(JobMeasures {
                 id: *id,
                 is_overdue: misses_deadline || job.spec.is_enabled && (is_missed || late.contains(id) || undecided.is_some()),

@@ -120,13 +120,15 @@ impl EngineState {
             Some((worker, run, why))
         };
         let hanging = self.volatile.runs.stuck().into_iter().filter_map(with_worker);
-        let (unproven, stuck): (BTreeSet<_>, _) = hanging.partition(|(_, run, _)| ledger.has_container(*run));
+        let (unproven, stuck): (BTreeSet<_>, _) = hanging.partition(|(_, run, _)| ledger.workers().has_container(*run));
         let job_name = |run| Some(ledger.open_run(run)?.job(ledger)?.unpack().spec.name.to_string());
         let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
         let seals = self.trouble_facts.seals.locked().clone();
         if secret.as_ref().is_some_and(|secret| secret.old().is_some()) {
             premises.old_secret.extend((known.settings.sealed_with != secret).then(|| "the database".into()));
-            premises.old_secret.extend((seals.sealed_with != secret && ledger.has_secrets()).then(|| "the stored secrets".into()));
+            premises
+                .old_secret
+                .extend((seals.sealed_with != secret && ledger.secrets().has_secrets()).then(|| "the stored secrets".into()));
             premises
                 .old_secret
                 .extend(self.authority().iter().flat_map(|key| credentials::with_old_secret(ledger, &hex::encode(key), now)));
@@ -157,7 +159,7 @@ impl EngineState {
             still_drained: still_drained(ledger),
             stopped: absent.iter().filter(|(_, since)| since.is_none()).map(|(worker, _)| worker.clone()).collect(),
             away_since: absent.iter().filter_map(|(worker, since)| Some((worker.clone(), (*since)?))).collect(),
-            never_returned: had_time.then(|| ledger.never_returned()).into_iter().flatten().map(|(worker, _)| worker).collect(),
+            never_returned: had_time.then(|| ledger.workers().never_returned()).into_iter().flatten().map(|(worker, _)| worker).collect(),
             stuck,
             unproven_jobs: unproven.iter().filter_map(|(worker, run, _)| Some((worker.clone(), job_name(*run)?))).collect(),
             unproven,

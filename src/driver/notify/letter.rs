@@ -77,7 +77,7 @@ impl Letter {
             // The message of a deadline does not know when undone work has ended.
             let end = run.finished_at.or(run.state.is_final().then_some(run.scheduled_at));
             let is_old = ledger.restored().zip(end).is_some_and(|(restored, end)| end <= restored.backup_at);
-            is_old && !ledger.has_newer_result(run.job_id, run.scheduled_at)
+            is_old && !ledger.occurrences().has_newer_result(run.job_id, run.scheduled_at)
         };
         let may_be_repaired =
             !self.is_good && self.occurrences.iter().any(|work| work.result.is_undone()) && self.runs.iter().any(is_of_backup);
@@ -91,7 +91,7 @@ impl Letter {
             if advice.is_some() && self.occurrences.first().is_some_and(Work::has_days_of_backfill) {
                 self.text += &format!(
                     " Each of these times needs its own repair. This has their runs: chrono-flow job history {}\nFor the time of this run:",
-                    ledger.root_of(run.job_id)
+                    ledger.graph().root_of(run.job_id)
                 );
             }
             self.text.extend(advice);
@@ -131,14 +131,14 @@ impl Letter {
 
     /// The recovery of a schedule must not pass for that of its timers.
     fn name_undone_timers(&mut self, ledger: &Ledger) {
-        for (run, undone) in self.runs.iter().filter_map(|run| Some((run, ledger.undone_timers(run.job_id)?))) {
+        for (run, undone) in self.runs.iter().filter_map(|run| Some((run, ledger.occurrences().undone_timers(run.job_id)?))) {
             self.text += &format!(" Still not done: {} of {}.", timers_in_words(undone.times.count), run.job_name);
         }
     }
 
     /// A lost step that succeeds late does not start the steps after it. The message about those can come a minute after this one.
     fn name_stuck_flows(&mut self, ledger: &Ledger) {
-        for run in self.runs.iter().filter(|run| ledger.is_step(run.job_id)) {
+        for run in self.runs.iter().filter(|run| ledger.graph().is_step(run.job_id)) {
             let Some(flow) = ledger.flow_of(run.id).and_then(|id| ledger.group(id)) else { continue };
             let Some(late) = flow.members.iter().position(|step| step.job == run.job_id && !step.has_succeeded()) else { continue };
             let needs_it = |edge: &StepEdge| edge.step as usize == late && edge.on == On::Success;
@@ -173,7 +173,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         return None;
     }
     if let Some(Remark::Timers(root, _)) = work.and_then(|work| work.remark.as_ref()) {
-        let mut steps = ledger.later_steps(ledger.root_of(run.job_id)).into_iter().filter_map(|step| ledger.job(step));
+        let mut steps = ledger.later_steps(ledger.graph().root_of(run.job_id)).into_iter().filter_map(|step| ledger.job(step));
         let may_undo = steps.any(|step| step.spec.after.iter().any(|edge| matches!(edge.on, On::Failure | On::FlowFailure | On::FlowEnd)));
         let whole = if may_undo { " After a final step or a roll-back, a repeat also runs the steps that have succeeded." } else { "" };
         return Some(format!(
@@ -183,14 +183,14 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
     }
-    if ledger.is_repaired(run.job_id, run.scheduled_at) {
+    if ledger.occurrences().is_repaired(run.job_id, run.scheduled_at) {
         return Some(" It has been repaired since.".to_owned());
     }
     if work.is_some_and(|work| work.result == OccurrenceResult::Unknown) {
         let repair = match run.skipped_from {
             Some(first) => {
                 let until = run.scheduled_at.plus_secs(1);
-                format!("chrono-flow job backfill {} --from {first} --until {until} --only all", ledger.root_of(run.job_id))
+                format!("chrono-flow job backfill {} --from {first} --until {until} --only all", ledger.graph().root_of(run.job_id))
             }
             // Nobody knows whether it began a flow, so a repeat must say so.
             None if run.trigger == Trigger::Manual && run.flow.is_none() && ledger.children_of(run.job_id).next().is_some() => {
@@ -200,7 +200,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         };
         // The targets of the root and of other steps get the same advice.
         let shared =
-            if ledger.is_step(run.job_id) { " One repair serves the whole flow, so see first whether it has had one." } else { "" };
+            if ledger.graph().is_step(run.job_id) { " One repair serves the whole flow, so see first whether it has had one." } else { "" };
         return Some(format!(" Check its work.{shared} To run all of it again: {repair}"));
     }
     let repeat = format!("chrono-flow run repeat {}{}", run.id, if may_be_repaired { " --unknown" } else { "" });
@@ -217,7 +217,9 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
         )),
         Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
         None if ledger.level() < OCCURRENCES => None,
-        None if run.state.is_failure() && ledger.is_open_at(run.job_id, run.scheduled_at) => Some(" A repair has begun.".to_owned()),
+        None if run.state.is_failure() && ledger.occurrences().is_open_at(run.job_id, run.scheduled_at) => {
+            Some(" A repair has begun.".to_owned())
+        }
         None if run.state.is_failure() => {
             // The steps before it have succeeded. The run in the message of a deadline can lack its flow.
             let is_step = run.flow.as_ref().map_or(run.trigger == Trigger::After, |place| place.step > 0);
@@ -229,7 +231,7 @@ fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool
             };
             Some(format!("{whole} To run it again for the same time: {repeat}{from}"))
         }
-        None if !ending::is_missed(run) || ledger.root_of(run.job_id) != run.job_id => None,
+        None if !ending::is_missed(run) || ledger.graph().root_of(run.job_id) != run.job_id => None,
         None => Some(match run.skipped_from {
             Some(first) => format!(
                 " To run these times: chrono-flow job backfill {} --from {first} --until {}",
@@ -328,7 +330,7 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
 pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) -> Letter {
     let mut letter = letter(message, background);
     let About::Jobs { event, runs, count, .. } = &message.about else { return letter };
-    let details = Vec::from_iter(runs.iter().map(|(run, _)| ledger.detail(message, run)));
+    let details = Vec::from_iter(runs.iter().map(|(run, _)| ledger.notifications().detail(message, run)));
     let mut lines = Vec::new();
     for (run, detail) in letter.runs.iter_mut().zip(&details) {
         let work = detail.map(|detail| Work::of(ledger, run, detail));

@@ -43,15 +43,15 @@ pub struct Work {
 
 impl Work {
     pub(super) fn of(ledger: &Ledger, run: &Run, detail: &Detail) -> Work {
-        let root = ledger.packed_job(ledger.root_of(run.job_id));
+        let root = ledger.packed_job(ledger.graph().root_of(run.job_id));
         let due = Due { at: run.scheduled_at, moved_from: detail.moved_from };
         let origin = root.map_or(due.at, |root| ledger.days().origin_of(root, due, detail.found_by));
         let clock = root.map_or_else(|| LocalClock::of(&JobSpec::default()), |root| ledger.days().clock_of(root, due.at, detail.found_by));
         let not_done = match &detail.remark {
             // A message can wait for longer than a repair takes.
-            Some(Remark::Left(left)) => {
-                Vec::from_iter(left.iter().copied().filter(|it| it.first != it.last || !ledger.is_repaired(run.job_id, it.last)))
-            }
+            Some(Remark::Left(left)) => Vec::from_iter(
+                left.iter().copied().filter(|it| it.first != it.last || !ledger.occurrences().is_repaired(run.job_id, it.last)),
+            ),
             Some(Remark::Backfill { times, .. }) => times.iter().copied().map(Times::one).collect(),
             _ => Vec::new(),
         };

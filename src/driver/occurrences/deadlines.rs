@@ -37,7 +37,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 /// A new ledger first takes in the work of the lost one.
 fn is_on_duty(inner: &EngineState) -> bool {
     let ledger = inner.shared.current();
-    inner.is_licensed() && ledger.has_begun() && !ledger.health().is_heir() && ledger.on_hold_since().is_none()
+    inner.is_licensed() && ledger.has_begun() && !ledger.health().is_replacing_ledger() && ledger.on_hold_since().is_none()
 }
 
 async fn watch_clock(inner: &EngineState) {
@@ -49,7 +49,7 @@ async fn watch_clock(inner: &EngineState) {
         if let Some(((instant, at), now)) = took_over.zip(now) {
             let ledger = inner.shared.current();
             let may_have_ended = |job: JobId| {
-                let open = ledger.watch(job).and_then(|watch| ledger.deciding_work(job, watch.day?));
+                let open = ledger.watches().of(job).and_then(|watch| ledger.occurrences().deciding_work(job, watch.day?));
                 open.is_none_or(|work| work.verdict.result == OccurrenceResult::Open && work.times.last < at)
             };
             let waits = |(job, _, update): &(JobId, u64, DeadlineUpdate)| {
@@ -66,7 +66,7 @@ async fn supply_history(inner: &EngineState) {
         let mut jobs = Vec::new();
         if is_on_duty(inner) {
             let ledger = inner.shared.current();
-            for (job, watch) in Vec::from_iter(ledger.watches().filter(|(_, watch)| watch.needs_history()).take(JOBS_MAX)) {
+            for (job, watch) in Vec::from_iter(ledger.watches().iter().filter(|(_, watch)| watch.needs_history()).take(JOBS_MAX)) {
                 let Some(day) = watch.day else { continue };
                 match Reader::strict(inner).recall_day(job, watch, day).await {
                     Ok(update) => jobs.push((job, watch.version, update)),
@@ -113,7 +113,7 @@ impl Reader<'_> {
             for occurrence in page.occurrences.iter().filter(|it| !it.is_manual && it.result != OccurrenceResult::Open) {
                 match self.as_due_work(occurrence).await? {
                     Some(work) if work.is_decisive() => return Ok(Some(work)),
-                    work => empty = empty.or(work.filter(|_| !self.ledger.is_for_failure(occurrence.job_id))),
+                    work => empty = empty.or(work.filter(|_| !self.ledger.occurrences().is_for_failure(occurrence.job_id))),
                 }
             }
             query.after = page.next;

@@ -147,7 +147,7 @@ impl Reader<'_> {
     /// The times of one job that were skipped together with times from `until` on. Their row has the last of them.
     async fn skipped_across(&mut self, query: &OccurrenceQuery) -> Result<Vec<Occurrence>, EngineError> {
         let (Some(job), Some(until), None) = (query.job, query.until, query.after) else { return Ok(Vec::new()) };
-        let root = self.ledger.root_of(job);
+        let root = self.ledger.graph().root_of(job);
         let filter = RunFilter { job: Some(root), states: vec![RunState::Skipped], since: Some(until), until: None };
         let later = self.stored(self.inner.store.runs(&filter, None, READ_RUNS_MAX as u32)).await?;
         let Some(row) = later.into_iter().find(|run| run.skipped_from.is_some_and(|from| from < until)) else { return Ok(Vec::new()) };
@@ -171,7 +171,7 @@ impl Reader<'_> {
             }
         };
         // A step has an occurrence for each of its root's.
-        let jobs = shown.map(|jobs| BTreeSet::from_iter(jobs.into_iter().flat_map(|job| [job, self.ledger.root_of(job)])));
+        let jobs = shown.map(|jobs| BTreeSet::from_iter(jobs.into_iter().flat_map(|job| [job, self.ledger.graph().root_of(job)])));
         let states = states_for(&query.results, jobs.is_some());
         Source { jobs, key: query.key.clone(), filter: RunFilter { job: None, states, since: query.since, until: query.until } }
     }
@@ -264,7 +264,7 @@ impl Reader<'_> {
     /// See `OccurrencesApi::recent_occurrences`.
     pub async fn recent(&mut self, jobs: &[JobId], count: usize) -> Result<Vec<Occurrence>, EngineError> {
         let until = self.inner.clock.wall() + 1;
-        let asked = BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.root_of(*job)]));
+        let asked = BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.graph().root_of(*job)]));
         let stored = self.stored(self.inner.store.last_times(&Vec::from_iter(asked.iter().copied()), until, count as u32)).await?;
         let with_live = move |ledger: &Ledger| {
             let open = ledger.open_runs().map(|run| (run.job, run.scheduled_at));
@@ -275,7 +275,7 @@ impl Reader<'_> {
         let times = self.inner.look(self.ledger.clone(), with_live).await;
         // The flow of a root leads to its steps. Only those that ran without it need a search of their own.
         let has_root = |job: JobId, due: UnixMs| {
-            let root = self.ledger.root_of(job);
+            let root = self.ledger.graph().root_of(job);
             root != job && times.binary_search(&(root, due)).is_ok()
         };
         let times = Vec::from_iter(times.iter().copied().filter(|(job, due)| !has_root(*job, *due)));
@@ -283,7 +283,7 @@ impl Reader<'_> {
         let mut all = Vec::new();
         for it in self.families_at(times).await?.into_iter().flat_map(|family| family.occurrences) {
             if it.cause != Some(Cause::Calendar) && jobs.contains(&it.job_id) {
-                let root = self.ledger.root_of(it.job_id);
+                let root = self.ledger.graph().root_of(it.job_id);
                 all.extend(self.without_repaired(it, root).await?);
             }
         }
@@ -294,7 +294,7 @@ impl Reader<'_> {
     /// See `OccurrencesApi::last_occurrences`.
     pub async fn last(&mut self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
         let now = self.inner.clock.wall();
-        let asked = Vec::from_iter(BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.root_of(*job)])));
+        let asked = Vec::from_iter(BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.graph().root_of(*job)])));
         let mut found = Found::default();
         let stored = self.stored(self.inner.store.last_runs_before(&asked, now.max(self.ledger.watermark()) + 1)).await?;
         self.add_stored(&mut found, stored);
@@ -304,14 +304,14 @@ impl Reader<'_> {
         // A missed time has no launched run.
         let troubled = |job: &JobId| Some((*job, self.ledger.health().of(*job)?.newest()?.times.last));
         let troubled = BTreeSet::from_iter(jobs.iter().filter_map(troubled));
-        let times = troubled.iter().flat_map(|(job, due)| [(*job, *due), (self.ledger.root_of(*job), *due)]).collect();
-        let timers = jobs.iter().filter_map(|job| self.ledger.newest_undone_timer(*job)).collect();
+        let times = troubled.iter().flat_map(|(job, due)| [(*job, *due), (self.ledger.graph().root_of(*job), *due)]).collect();
+        let timers = jobs.iter().filter_map(|job| self.ledger.occurrences().newest_undone_timer(*job)).collect();
         let sought = Sought { times, timers, ..Sought::default() };
         let mut all = Vec::from_iter(self.complete(found, sought).await?.into_iter().flat_map(|family| family.occurrences));
         let ledger = self.ledger.clone();
         let is_urgent = |it: &Occurrence| match it.key {
             // Other timers are nearly always open.
-            Some(_) => it.verdict().leaves_timer_undone() && ledger.undone_timers(it.job_id).is_some(),
+            Some(_) => it.verdict().leaves_timer_undone() && ledger.occurrences().undone_timers(it.job_id).is_some(),
             None => {
                 it.result == OccurrenceResult::Open || troubled.contains(&(it.job_id, it.due_at)) && it.result != OccurrenceResult::Excused
             }
@@ -320,7 +320,7 @@ impl Reader<'_> {
         let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, (is_urgent(&it), it))));
         // A job that has only backfills has no last run, until one of their times is repeated. That must not hide a later one.
         for (_, it) in last.values_mut().filter(|(is_urgent, it)| !is_urgent && it.is_repaired && !it.is_manual) {
-            if self.ledger.job(self.ledger.root_of(it.job_id)).is_some_and(|root| it.due_at < root.created_at) {
+            if self.ledger.job(self.ledger.graph().root_of(it.job_id)).is_some_and(|root| it.due_at < root.created_at) {
                 let results = OccurrenceResult::ALL.into_iter().filter(|result| *result != OccurrenceResult::Excused).collect();
                 let later = OccurrenceQuery { since: Some(it.due_at + 1), results, limit: 1, ..OccurrenceQuery::without_timers(it.job_id) };
                 if let Some(newest) = self.page(&later).await?.occurrences.pop() {

@@ -62,7 +62,7 @@ async fn supply(inner: &EngineState, renews: bool) -> anyhow::Result<()> {
     let mut found = Vec::new();
     for (question, runs) in inner.look(reader.ledger.clone(), move |ledger| questions(ledger, renews)).await {
         // Only the history has the times of a schedule before its last edit, and only once they have come.
-        let root = reader.ledger.job(reader.ledger.root_of(question.job));
+        let root = reader.ledger.job(reader.ledger.graph().root_of(question.job));
         if root.is_some_and(|root| edited_at(&reader.ledger, &root).min(question.time) > inner.clock.wall()) {
             continue;
         }
@@ -115,7 +115,7 @@ fn origin(due: Due) -> UnixMs {
 async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Question) -> Awaited {
     let none = Awaited { asked_for: time, due: None, verdict: None };
     let mut awaited = none;
-    let Some(root) = reader.ledger.job(reader.ledger.root_of(job)) else { return awaited };
+    let Some(root) = reader.ledger.job(reader.ledger.graph().root_of(job)) else { return awaited };
     let agenda = agenda(&reader.ledger, &root);
     let mut is_bounded = false;
     let mut reads = 0..READ_MAX;
@@ -149,7 +149,7 @@ async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Q
         }
         match awaited.verdict {
             Some(verdict) if verdict.result == OccurrenceResult::Excused && verdict.concern() == Concern::GaveWay => is_bounded = true,
-            Some(verdict) if verdict.is_idle() && !reader.ledger.is_open_at(job, due.at) => is_bounded = true,
+            Some(verdict) if verdict.is_idle() && !reader.ledger.occurrences().is_open_at(job, due.at) => is_bounded = true,
             // The calendar was different at that time.
             Some(verdict) if verdict.cause == Some(Cause::Calendar) => {}
             _ => break,
@@ -188,7 +188,7 @@ fn stands_for(ledger: &Ledger, root: JobId, due: Due) -> bool {
 /// Whether the ledger knows of scheduled work for one of these times.
 fn has_work_between(ledger: &Ledger, root: &Job, job: JobId, times: RangeInclusive<UnixMs>) -> bool {
     let runs = ledger.open_runs_of(root.id).filter(|run| !run.is_by_hand).map(|run| run.scheduled_at);
-    let flows = ledger.flows_of(root.id).filter(|(id, flow)| ledger.is_of_due_time(*id, flow)).map(|(_, flow)| flow.scheduled_at);
+    let flows = ledger.flows_of(root.id).filter(|(id, _)| ledger.occurrences().is_of_due_time(*id)).map(|(_, flow)| flow.scheduled_at);
     runs.chain(flows).chain(ledger.needed().times(job)).any(|due| times.contains(&due))
 }
 
@@ -196,7 +196,7 @@ async fn verdict_at(reader: &mut Reader<'_>, job: JobId, due: UnixMs) -> Option<
     let ledger = &reader.ledger;
     match ledger.needed().result(job, due) {
         Some(verdict) => Some(verdict),
-        None if ledger.is_open_at(job, due) || due > ledger.decided_up_to(ledger.root_of(job)) => Some(Verdict::OPEN),
+        None if ledger.occurrences().is_open_at(job, due) || due > ledger.decided_up_to(ledger.graph().root_of(job)) => Some(Verdict::OPEN),
         None => Some(between(reader, job, due, due).await.pop()?.verdict()),
     }
 }

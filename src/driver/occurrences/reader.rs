@@ -58,7 +58,7 @@ impl<'a> Reader<'a> {
 
     /// The occurrences of these jobs for these due times, with those of their roots and steps.
     pub async fn families_at(&mut self, times: impl IntoIterator<Item = (JobId, UnixMs)>) -> Result<Vec<Family>, EngineError> {
-        let with_roots = times.into_iter().flat_map(|(job, due)| [(job, due), (self.ledger.root_of(job), due)]).collect();
+        let with_roots = times.into_iter().flat_map(|(job, due)| [(job, due), (self.ledger.graph().root_of(job), due)]).collect();
         self.complete(Found::default(), Sought { times: with_roots, ..Sought::default() }).await
     }
 
@@ -81,7 +81,7 @@ impl<'a> Reader<'a> {
 
     /// The flow of a step that has outlived it, as far as the history has it.
     pub async fn flow_of_stray(&mut self, step: &Run) -> Result<Option<Family>, EngineError> {
-        let root = self.ledger.root_of(step.job_id);
+        let root = self.ledger.graph().root_of(step.job_id);
         Ok(self
             .families_at([(root, step.scheduled_at)])
             .await?
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
             let found_by = family.found_by();
             let mut dates = BTreeMap::new();
             for it in &mut family.occurrences {
-                let root = *roots.entry(it.job_id).or_insert_with(|| self.ledger.root_of(it.job_id));
+                let root = *roots.entry(it.job_id).or_insert_with(|| self.ledger.graph().root_of(it.job_id));
                 it.date = *dates.entry((root, it.due_at, it.moved_from)).or_insert_with(|| self.date(it, found_by));
             }
         }
@@ -162,7 +162,7 @@ impl<'a> Reader<'a> {
     }
 
     fn date(&self, it: &Occurrence, found_by: Option<RunId>) -> Option<Date> {
-        let root = self.ledger.packed_job(self.ledger.root_of(it.job_id))?;
+        let root = self.ledger.packed_job(self.ledger.graph().root_of(it.job_id))?;
         let origin = self.ledger.days().origin_of(root, Due { at: it.due_at, moved_from: it.moved_from }, found_by);
         Some(self.ledger.days().clock_of(root, it.due_at, found_by).date(origin))
     }

@@ -40,7 +40,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let recall = |jobs, is_last| inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Recall { jobs, is_last })]);
     let mut after = inner.shared.current().health().is_recalling().then_some(JobId(0));
-    if after.is_some() && inner.shared.current().health().is_heir() {
+    if after.is_some() && inner.shared.current().health().is_replacing_ledger() {
         for jobs in Vec::from_iter(Reader::strict(inner).undone_without_failure().await?).chunks(JOBS_MAX as usize) {
             recall(Reader::strict(inner).healths(jobs.iter().copied()).await?, false).await?;
         }
@@ -87,12 +87,12 @@ impl Reader<'_> {
 
     /// The health of these jobs and their flows, if they are in trouble.
     async fn healths(&mut self, jobs: impl Iterator<Item = JobId>) -> Result<Vec<(JobId, JobHealth)>, EngineError> {
-        let with_flow = |job: JobId| [job, self.ledger.root_of(job)].into_iter().chain(self.ledger.later_steps(job));
+        let with_flow = |job: JobId| [job, self.ledger.graph().root_of(job)].into_iter().chain(self.ledger.later_steps(job));
         let jobs = BTreeSet::from_iter(jobs.flat_map(with_flow).filter(|job| self.ledger.has_job(*job)));
         let mut found = Vec::new();
         for job in jobs {
             // A flow that is done also ends the trouble of the steps that it did not need.
-            let done = self.newest_done(self.ledger.root_of(job), None).await?.map(|it| it.due_at);
+            let done = self.newest_done(self.ledger.graph().root_of(job), None).await?.map(|it| it.due_at);
             let mut query =
                 OccurrenceQuery { since: done.map(|due| due + 1), limit: OCCURRENCES_MAX, ..OccurrenceQuery::without_timers(job) };
             let mut since_done = Vec::new();
@@ -105,8 +105,8 @@ impl Reader<'_> {
                 }
             }
             // A worker may have brought the run of a timer already. It has lost its key and its flow, and counts in the digest.
-            let is_stray = |it: &Occurrence| it.flow_id.is_none() && (it.is_manual || self.ledger.is_step(job));
-            since_done.retain(|it| !(is_stray(it) && self.ledger.has_lost_timer(job, it.due_at)));
+            let is_stray = |it: &Occurrence| it.flow_id.is_none() && (it.is_manual || self.ledger.graph().is_step(job));
+            since_done.retain(|it| !(is_stray(it) && self.ledger.earlier_ledger().has_lost_timer(job, it.due_at)));
             let health = JobHealth::after(since_done.iter().rev());
             // At level 6, a backfill ends no trouble.
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);

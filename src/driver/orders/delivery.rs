@@ -30,7 +30,7 @@ impl OrderBatch {
     pub fn new(session: Arc<Session>, term: u64, reading: Reading, orders: Orders, ledger: &Ledger) -> OrderBatch {
         let stages = orders.stage.iter().filter_map(|id| stage(ledger, ledger.open_run(*id)?)).collect();
         let names_secret = |id: &RunId| ledger.open_run(*id).and_then(|run| run.job(ledger)).is_some_and(PackedJob::may_have_secrets);
-        let with_secrets = (ledger.has_secrets() && orders.stage.iter().any(names_secret)).then(|| Box::new(ledger.clone()));
+        let with_secrets = (ledger.secrets().has_secrets() && orders.stage.iter().any(names_secret)).then(|| Box::new(ledger.clone()));
         OrderBatch { session, ledger: ledger.number(), term, reading, stages, orders, with_secrets }
     }
 }
@@ -50,10 +50,11 @@ fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
     let assigned = run.assigned.as_ref()?;
     let head = assigned.job.head();
     // A worker can claim any run of a lost ledger. If it really has the run, it needs no order.
-    if ledger.is_adopted(run.id) && ledger.is_at_forbidden_worker(run) {
+    if ledger.earlier_ledger().is_adopted(run.id) && ledger.policies().is_at_forbidden_worker(run) {
         return None;
     }
-    let text = ledger.priority_max(head.name).map_or_else(|| assigned.job.text(), |max| assigned.job.text().with_priority_up_to(max));
+    let text =
+        ledger.policies().priority_max(head.name).map_or_else(|| assigned.job.text(), |max| assigned.job.text().with_priority_up_to(max));
     let text = text.with_idempotency_key(ledger.idempotency_key(run.id));
     Some(Stage {
         run: run.id,

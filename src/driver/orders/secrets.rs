@@ -33,13 +33,13 @@ impl Opener {
             let secret = self.open(assigned, &path, &mut room).unwrap_or_else(HandedSecret::Withheld);
             (path, secret)
         };
-        Handed(self.ledger.secrets_of(current.unwrap_or(&assigned.job)).into_iter().map(hand).collect())
+        Handed(self.ledger.secrets().secrets_of(current.unwrap_or(&assigned.job)).into_iter().map(hand).collect())
     }
 
     fn open(&self, assigned: &Assignment, path: &str, room: &mut usize) -> Result<HandedSecret, String> {
         // A policy may be newer than the assignment, and every new leader stages the run again.
         let session = self.ledger.any_session(assigned.session);
-        if !session.is_some_and(|session| self.ledger.allows_worker(assigned.job.head().name, &session.worker)) {
+        if !session.is_some_and(|session| self.ledger.workers().allows_worker(assigned.job.head().name, &session.worker)) {
             return Err(format!("a policy no longer allows this worker for the job, so it did not get the secret `{path}`"));
         }
         let stored = self.ledger.value(SECRET, path).ok_or_else(|| format!("the stored secret `{path}` is damaged. Set it again"))?;

@@ -114,7 +114,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 async fn count(inner: &EngineState, compared_to: &mut Option<i32>, index: &mut DueIndex) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
-    let awaits_rows = ledger.unknown_until().is_some() || ledger.health().is_heir();
+    let awaits_rows = ledger.unknown_until().is_some() || ledger.health().is_replacing_ledger();
     if !ledger.has_begun() || awaits_rows || !has_changes_of(inner, &ledger).await {
         return Ok(false);
     }
@@ -204,7 +204,7 @@ async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compa
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
             // A backup names only so many of the runs that were open (PROTOCOL A6).
             let at = inner.clock.wall();
-            let unknown = missing.iter().map_while(|due| ledger.unknown_row(job, *due, at));
+            let unknown = missing.iter().map_while(|due| ledger.earlier_ledger().unknown_row(job, *due, at));
             let unknown: Vec<Command> = unknown.map(|run| Command::Correct { at, run: Box::new(run) }).collect();
             let missing = &missing[unknown.len()..];
             if !unknown.is_empty() {

@@ -10,9 +10,10 @@ use crate::state::peers::keys;
 use crate::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::core::WORKERS_COME_MS;
-use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
+use chrono_flow_engine::query::recorded;
 use chrono_flow_interface::ClockApi;
 use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Lane, Ledger, Reply, TimerCommand};
+use chrono_flow_model::level::RECORDED_SETTINGS;
 use chrono_flow_model::level::{MARKED_IMPORTS, level_max};
 use chrono_flow_model::settings::INVITED_WORKER;
 use chrono_flow_model::settings::UNREADABLE_JOBS;
@@ -106,7 +107,7 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
         mark_database(inner).await?;
     }
     let stored = inner.volatile.database.note(inner.store.settings().await)?;
-    if !inner.shared.current().has_its_settings() && level_max() >= RECORDED_LEVEL {
+    if !inner.shared.current().earlier_ledger().has_its_settings() && level_max() >= RECORDED_SETTINGS {
         import_settings(inner, &stored).await?;
     }
     let mut left_out = Vec::new();
@@ -171,7 +172,7 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
     if *stored == StoredSettings::default() && audit.is_empty() {
         return Ok(());
     }
-    anyhow::ensure!(inner.shared.current().level() >= RECORDED_LEVEL, "not all controllers have told their level");
+    anyhow::ensure!(inner.shared.current().level() >= RECORDED_SETTINGS, "not all controllers have told their level");
     let mut opened = keys(inner.peers.secret().as_deref()).open(&stored.rows);
     if mutation::is(Mutation::BeginsWithoutSettings) {
         opened.settings.clear();

@@ -141,7 +141,7 @@ impl Written {
         // An entry counts only when its last row is written.
         let is_whole = rest.peek().is_none_or(|(next, _)| *next != last);
         let to = if is_whole { last } else { self.at.max(last - 1) };
-        batch.last_successes.extend(ledger.coverage_between(self.at, to));
+        batch.last_successes.extend(ledger.coverage().between(self.at, to));
         self.commit(inner, batch, to).await
     }
 

@@ -40,9 +40,9 @@ pub async fn rescue(ledger: &Ledger, store: &dyn HistoryWriter, secret: Option<&
 
     let keys = keys(secret);
     let opened = keys.open(&store.settings().await?.rows);
-    let origin = ledger.settings_origin().and_then(|origin| origin.ledger);
+    let origin = ledger.earlier_ledger().settings_origin().and_then(|origin| origin.ledger);
     let change = keys.change(&opened, &recorded::settings(ledger), (number, ledger.applied()), origin, Uuid::new_v4());
-    match change.filter(|_| ledger.level() >= recorded::RECORDED_LEVEL) {
+    match change.filter(|_| ledger.level() >= chrono_flow_model::level::RECORDED_SETTINGS) {
         Some(change) => store.record_settings(number, change).await,
         None => Ok(()),
     }

@@ -73,7 +73,7 @@ impl Cutter<'_> {
     async fn cut(&mut self, now: UnixMs) -> anyhow::Result<()> {
         let (inner, older_than) = (self.inner, self.older_than(now));
         let removed = self.prune(now, Some(older_than), self.config.history_runs).await?;
-        if inner.shared.current().marks_before(older_than).next().is_some() {
+        if inner.shared.current().days().marks_before(older_than).next().is_some() {
             inner.proposer.propose(vec![Command::Calendar(CalendarCommand::Forget { before: older_than })]).await?;
         }
         if removed > 0 {

@@ -14,8 +14,9 @@ use crate::state::pace::Pace;
 use crate::state::peers::keys;
 use crate::state::shared::EngineState;
 use crate::volatile::database::SettingsSeen;
-use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
+use chrono_flow_engine::query::recorded;
 use chrono_flow_ledger::SettingsMap;
+use chrono_flow_model::level::RECORDED_SETTINGS;
 use chrono_flow_model::settings::named::Settings;
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -64,7 +65,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 
 /// Whether this controller writes the settings. It does so only after the import.
 fn is_writer(inner: &EngineState) -> bool {
-    inner.may_write() && inner.shared.current().level() >= RECORDED_LEVEL
+    inner.may_write() && inner.shared.current().level() >= RECORDED_SETTINGS
 }
 
 /// Returns the pause until the next comparison.
@@ -77,7 +78,7 @@ async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
     }
     let is_small = rows.max(ledger.all_settings().len()) <= FEW_ROWS;
     let plan = move || {
-        let (opened, origin) = (keys.open(&stored.rows), ledger.settings_origin().and_then(|origin| origin.ledger));
+        let (opened, origin) = (keys.open(&stored.rows), ledger.earlier_ledger().settings_origin().and_then(|origin| origin.ledger));
         let change = || keys.change(&opened, &recorded::settings(&ledger), (number, ledger.applied()), origin, Uuid::new_v4());
         (is_writer.then(change).flatten(), opened)
     };

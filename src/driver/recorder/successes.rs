@@ -79,7 +79,7 @@ async fn recorded(inner: &EngineState, job: JobId) -> anyhow::Result<Option<Unix
 /// Each job with the end of its last success that is not in the database yet.
 fn unrecorded(ledger: &Ledger, jobs: Vec<JobId>) -> Vec<(JobId, Option<UnixMs>)> {
     let mut found: BTreeMap<JobId, Option<UnixMs>> = jobs.into_iter().map(|job| (job, None)).collect();
-    let counts = |run: &Run| !run.is_part() && !ledger.is_part(run.id) && !run.is_backfill() && ledger.backfill_of(run.id).is_none();
+    let counts = |run: &Run| ledger.speaks_for_job(run);
     for (_, run) in ledger.unrecorded().filter(|(_, run)| is_success(run) && counts(run)) {
         found.entry(run.job_id).and_modify(|at| *at = run.finished_at.max(*at));
     }

@@ -165,7 +165,7 @@ impl JobsApi for EngineHandle {
     }
 
     fn policies(&self, job: Option<&str>) -> Vec<PolicyInfo> {
-        if self.inner.shared.current().policies().next().is_none() {
+        if self.inner.shared.current().policies().iter().next().is_none() {
             return Vec::new();
         }
         policies::policies(&self.inner.shared.ledger(), job, || self.workers())

@@ -40,7 +40,7 @@ impl NotificationsApi for EngineHandle {
     }
 
     async fn deadlines(&self, query: DeadlineQuery) -> Vec<Deadline> {
-        if self.inner.shared.current().watches().next().is_none() {
+        if self.inner.shared.current().watches().iter().next().is_none() {
             return Vec::new();
         }
         let now = self.inner.clock.wall();

@@ -136,7 +136,7 @@ impl EngineHandle {
     fn correct_times(&self, ledger: &Ledger, session: SessionId, run: RunId, outcome: &mut Outcome) {
         let Ok(now) = self.now() else { return };
         // No run starts early (PROTOCOL C6). So its start shows a slow clock sooner than the heartbeats do.
-        let open = ledger.open_run(run).filter(|open| open.start_at <= now && !ledger.is_adopted(run));
+        let open = ledger.open_run(run).filter(|open| open.start_at <= now && !ledger.earlier_ledger().is_adopted(run));
         let early_ms = open.zip(outcome.started_at).map(|(open, started_at)| open.start_at.since(started_at));
         let early_ms = early_ms.filter(|ms| *ms > self.inner.settings.skew_ms_max).unwrap_or(0);
         let lag_ms = early_ms.max(self.inner.volatile.clocks.worker_lag_ms(session));
@@ -176,7 +176,7 @@ impl EngineHandle {
         let mut is_away = false;
         for end in ends {
             let End::Pending(Closing { run, outcome, .. }) = end else { continue };
-            if outcome.state != RunState::Lost || !self.inner.shared.current().is_adopted(*run) {
+            if outcome.state != RunState::Lost || !self.inner.shared.current().earlier_ledger().is_adopted(*run) {
                 continue;
             }
             match if is_away { None } else { self.recorded_outcome(*run).await.ok() } {
@@ -228,7 +228,7 @@ impl EngineHandle {
             Some(run) => {
                 let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.current().group(place.id).is_some());
                 let values = values_command(is_kept.then_some(&mut *closing), values);
-                let run = self.inner.shared.current().with_late_outcome(run, &closing.outcome);
+                let run = self.inner.shared.current().earlier_ledger().with_late_outcome(run, &closing.outcome);
                 let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
                 let commands = values.into_iter().chain([correct]).collect();
                 End::Applied(self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?.index)
@@ -244,7 +244,7 @@ impl EngineHandle {
 
     /// Records the success of a fan-out that lacked only this lost part (PROTOCOL F3). Until then, the worker repeats its report.
     async fn correct_fan_out(&self, part: RunId, end: &mut End) -> Result<(), Refusal> {
-        let Some((whole, outcome)) = self.inner.shared.current().fan_out_completed_by(part) else { return Ok(()) };
+        let Some((whole, outcome)) = self.inner.shared.current().occurrences().fan_out_completed_by(part) else { return Ok(()) };
         let unrecorded = self.inner.shared.current().run(whole);
         match if unrecorded.is_some() { Ok(unrecorded) } else { self.inner.store.run(whole).await } {
             Ok(Some(mut run)) => {

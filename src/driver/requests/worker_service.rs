@@ -276,7 +276,7 @@ impl EngineHandle {
     fn learn_accounts(&self, heartbeat: &Heartbeat) -> Option<()> {
         let accounts = heartbeat.accounts.as_ref().filter(|_| self.inner.is_licensed())?;
         let ledger = self.inner.shared.current();
-        let session = ledger.session(heartbeat.session).filter(|session| ledger.accounts_of(session) != Some(accounts))?.clone();
+        let session = ledger.session(heartbeat.session).filter(|session| ledger.workers().accounts_of(session) != Some(accounts))?.clone();
         let engine = self.clone();
         let accounts = Some(accounts.clone());
         tokio::spawn(async move { engine.note_accounts(session.id, session.data_dir, accounts).await });

@@ -19,7 +19,7 @@ const SUGGESTED_MAX: usize = 128;
 pub fn instead_of(inner: &EngineState, job: &JobSpec, name: &str) -> Option<Vec<String>> {
     let ledger = inner.shared.current();
     let paths = Vec::from_iter(places(&job.name, name));
-    if paths.iter().any(|path| ledger.has_secret(path)) || inner.volatile.workers.may_have_secret_file(&paths) {
+    if paths.iter().any(|path| ledger.secrets().has_secret(path)) || inner.volatile.workers.may_have_secret_file(&paths) {
         return None;
     }
     // A worker that is away, or that has yet to come, may bring the file.
@@ -49,9 +49,10 @@ pub fn workers_exposing(ledger: &Ledger, path: &str, folders: &[FolderInfo]) -> 
     let jobs = Vec::from_iter(folders.iter().map(|folder| format!("{}/job", folder.path)).chain([path.to_owned()]));
     let is_shared = |session: &Session| {
         // A worker of an earlier release gets no stored secrets. Containers can't read those of each other.
-        let Some(accounts) = ledger.accounts_of(session).filter(|accounts| accounts.run_commands()) else { return false };
+        let Some(accounts) = ledger.workers().accounts_of(session).filter(|accounts| accounts.run_commands()) else { return false };
         let invited = ledger.invited_worker(&session.worker);
-        let can_land = |job: &&String| invited.as_ref().is_none_or(|it| it.limits.allow(job)) && ledger.allows_worker(job, &session.worker);
+        let can_land =
+            |job: &&String| invited.as_ref().is_none_or(|it| it.limits.allow(job)) && ledger.workers().allows_worker(job, &session.worker);
         let own = jobs.iter().filter(|job| lies_in(job, split(path).0)).filter(can_land);
         let users = BTreeSet::from_iter(own.flat_map(|job| accounts.users_of(job)));
         let others = jobs.iter().filter(|job| !lies_in(job, team)).filter(can_land);

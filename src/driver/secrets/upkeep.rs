@@ -49,7 +49,7 @@ impl Upkeep {
     }
 
     fn check(&mut self, ledger: &Ledger, keys: &SecretKeys) {
-        for path in ledger.secrets_changed_since(&self.settings) {
+        for path in ledger.secrets().secrets_changed_since(&self.settings) {
             match ledger.value(sealed_at(path), path).map(|stored| keys.fit(path, &stored)) {
                 None | Some(SealFit::Right) => self.wrong.remove(path),
                 Some(fit) => self.wrong.insert(path.to_owned(), fit),

@@ -10,11 +10,12 @@ use chrono_flow_model::{EnvValue, Target};
 
 /// Reads all jobs, but parses only those that name a secret.
 pub fn list(ledger: &Ledger) -> Vec<SecretInfo> {
-    if !ledger.has_secrets() {
+    if !ledger.secrets().has_secrets() {
         return Vec::new();
     }
-    let mut jobs =
-        by_secret(ledger.all_jobs().values().flat_map(|job| ledger.secrets_of(job).into_iter().map(|path| (path, job.head().name))));
+    let mut jobs = by_secret(
+        ledger.all_jobs().values().flat_map(|job| ledger.secrets().secrets_of(job).into_iter().map(|path| (path, job.head().name))),
+    );
     let of_targets = ledger.settings_of(TARGET.name).flat_map(|(name, _)| {
         ledger.target(name).into_iter().flat_map(|target| secrets_of_target(ledger, &target)).map(move |path| (path, name))
     });
@@ -39,7 +40,7 @@ fn by_secret<'a>(uses: impl Iterator<Item = (String, &'a str)>) -> BTreeMap<Stri
 
 /// The paths of the secrets that a target would open.
 fn secrets_of_target(ledger: &Ledger, target: &Target) -> Vec<String> {
-    let nearest = |name: String| target.secret_paths(&name).into_iter().find(|path| ledger.has_secret(path));
+    let nearest = |name: String| target.secret_paths(&name).into_iter().find(|path| ledger.secrets().has_secret(path));
     [&target.url, &target.key].into_iter().filter_map(|value| nearest(name_in(value.as_ref())?)).collect()
 }
 

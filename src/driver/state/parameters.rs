@@ -52,7 +52,7 @@ impl Rules {
             _ if !is_flow => Vec::new(),
             Some((step, spec)) => {
                 let was_enabled = ledger.packed_job(step).is_some_and(|old| old.head().is_enabled);
-                ledger.later_steps_with(job, step, &parents_after_edit(ledger, step, was_enabled, spec))
+                ledger.graph().later_steps_with(job, step, &parents_after_edit(ledger, step, was_enabled, spec))
             }
             None => ledger.later_steps(job),
         };

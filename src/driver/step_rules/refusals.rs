@@ -57,7 +57,7 @@ impl EngineState {
 
     pub(crate) async fn note_timers_refused_by(&self, step: JobId) {
         let ledger = self.shared.ledger();
-        let mut jobs = ledger.with_ancestors([step]);
+        let mut jobs = ledger.graph().with_ancestors([step]);
         jobs.retain(|job| ledger.timers().len_of(*job) > 0 && are_in_other_folders(&ledger, *job, step));
         if jobs.is_empty() {
             return;

@@ -30,7 +30,7 @@ pub fn of_edit(ledger: &Ledger, old: Option<&Job>, new: &JobSpec) -> Option<Warn
     }
 
     let parents = old.map_or_else(|| parents_in(ledger, new), |old| parents_after_edit(ledger, old.id, old.spec.is_enabled, new));
-    let earlier = ledger.with_ancestors(parents).into_iter().filter_map(|id| ledger.packed_job(id));
+    let earlier = ledger.graph().with_ancestors(parents).into_iter().filter_map(|id| ledger.packed_job(id));
     let foreign = Vec::from_iter(earlier.filter(|job| split(job.head().name).0 != split(&new.name).0).map(|job| job.unpack()));
     if foreign.is_empty() {
         return None;

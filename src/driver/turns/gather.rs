@@ -78,6 +78,6 @@ fn holds_up(ledger: &Ledger, id: RunId) -> bool {
     ledger.open_run(id).is_some_and(|run| {
         let is_tied = ledger.ties(run.job).is_some() || ledger.is_needed(run.job) || ledger.membership(id).is_some();
         let has_queue = || ledger.waiting_of(run.job).next().is_some() || ledger.backfills_of(run.job).next().is_some();
-        is_tied || run.is_by_hand || has_queue() || ledger.has_run_limit(run.job)
+        is_tied || run.is_by_hand || has_queue() || ledger.policies().has_run_limit(run.job)
     })
 }

@@ -139,7 +139,7 @@ impl Database {
 
     /// Whether this new ledger may still get settings or a hold from the database.
     pub(crate) fn has_settings_for(&self, ledger: &Ledger) -> bool {
-        !ledger.has_its_settings() && !self.lock().settings.is_blank
+        !ledger.earlier_ledger().has_its_settings() && !self.lock().settings.is_blank
     }
 
     /// Output of this size does not fit.

@@ -80,7 +80,7 @@ impl Runs {
         }
         let is_waiting = state.hanging.contains_key(&run);
         drop(state);
-        is_waiting && ledger.has_container(run)
+        is_waiting && ledger.workers().has_container(run)
     }
 
     /// Forgets those of these runs that are not open. A worker may report a start before or after this ledger has the run.

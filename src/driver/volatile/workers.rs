@@ -224,7 +224,7 @@ impl Workers {
             let is_welcome = invited.as_ref().is_none_or(|invited| invited.key.is_some());
             let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !is_drained && is_welcome;
             // Until the ledger has its `--containers`, the worker would get jobs that it must refuse.
-            let noted = ledger.accounts_of(session).and_then(|accounts| accounts.containers.as_ref());
+            let noted = ledger.workers().accounts_of(session).and_then(|accounts| accounts.containers.as_ref());
             let is_noted = heartbeat.accounts.as_ref().is_none_or(|accounts| accounts.containers.as_ref() == noted);
             let takes_work = is_willing && is_noted && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
             Some((
@@ -282,7 +282,9 @@ impl Workers {
         };
         // A temporary worker that has left is shown only while runs wait for it.
         let has_left = |session: &&Arc<Session>| {
-            session.ended_at.is_some() && ledger.stay_of(&session.worker) == Stay::Temporary && !assigned.contains_key(&session.worker)
+            session.ended_at.is_some()
+                && ledger.workers().stay_of(&session.worker) == Stay::Temporary
+                && !assigned.contains_key(&session.worker)
         };
         newest.into_values().filter(|session| !has_left(session)).map(describe).collect()
     }
@@ -375,14 +377,14 @@ impl State {
         };
         let is_quiet = is_heard && !(heartbeat.is_some() && self.leases.is_fresh(session.id, now_boot_ms));
         let quiet = (is_quiet && state != WorkerState::Unreachable).then(|| "it sends no heartbeats, and may be restarting".to_owned());
-        let accounts = ledger.accounts_of(session);
+        let accounts = ledger.workers().accounts_of(session);
         WorkerInfo {
             id: session.worker.clone(),
             address: session.address.clone(),
             labels: session.labels.clone(),
             changed_labels: ledger.label_overrides(&session.worker).into_keys().collect(),
             invited: invited.is_some() && revoked.is_none(),
-            stay: if invited.is_some() { ledger.stay_of(&session.worker) } else { Stay::Expiring },
+            stay: if invited.is_some() { ledger.workers().stay_of(&session.worker) } else { Stay::Expiring },
             folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
             containers: accounts.and_then(|accounts| accounts.containers.as_ref()).map(|rules| rules.backend),
             only_containers: accounts.is_some_and(|accounts| !accounts.run_commands()),

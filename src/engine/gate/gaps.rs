@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::fires::{self, NextFires};
 use crate::placement::Fleet;
 use crate::staging::Staging;
-use chrono_flow_ledger::{Ledger, OpenRun, Session};
+use chrono_flow_ledger::{Ledger, OpenRun, Session, WaitLimit};
 use chrono_flow_model::{JobId, RunId, SessionId, UnixMs};
 
 use super::places::Places;
@@ -41,16 +41,18 @@ pub fn fire_in_the_way(ledger: &Ledger, run: &OpenRun, locks: &[&str], now: Unix
         fires::agenda(ledger, &job).due_between(now, expected_end(now, took_ms)).next_after(after)
     };
     // A step is due when its root is.
-    let users = ledger.with_ancestors(locks.iter().flat_map(|lock| ledger.jobs_with_lock(lock)));
+    let users = ledger.graph().with_ancestors(locks.iter().flat_map(|lock| ledger.jobs_with_lock(lock)));
     let mut rivals = ledger.is_strict(run.job).then_some(run.job).into_iter().chain(users);
     Some((rivals.find_map(|job| Some((job, next_of(job)?)))?, took_ms))
 }
 
 /// Whether a run waits without a limit. The step of a backfill that blocks the live fires of its root has the usual limits.
 pub fn is_patient(ledger: &Ledger, run: &OpenRun) -> bool {
-    ledger.is_of_timer(run.id)
-        || ledger.backfill_of(run.id).is_some()
-            && (ledger.stands_by(run) || !root_of(ledger, run).is_some_and(|root| ledger.is_strict(root)))
+    match ledger.kind_of(run).wait_limit() {
+        WaitLimit::OfJob => false,
+        WaitLimit::UnlessBlockingFires => ledger.stands_by(run) || !root_of(ledger, run).is_some_and(|root| ledger.is_strict(root)),
+        WaitLimit::None => true,
+    }
 }
 
 /// Whether a due live fire waits for the flow of this run. The run may then take any slot.
@@ -65,7 +67,7 @@ fn root_of(ledger: &Ledger, run: &OpenRun) -> Option<JobId> {
 /// Whether a run waits for a full lock that a backfill holds. That time does not count for `wait_max_s`.
 pub fn is_behind_backfill<'a>(ledger: &'a Ledger, run: &OpenRun, places: &Places<'a>) -> bool {
     let holders = || places.scarce(ledger.locks_for(run), 0).into_iter().flat_map(|lock| ledger.holders(lock));
-    ledger.open_backfills().next().is_some() && holders().any(|holder| ledger.backfill_of(holder.id).is_some())
+    ledger.open_backfills().next().is_some() && holders().any(|holder| ledger.kind_of(holder).goes_last())
 }
 
 /// For each worker, the number of outstanding runs from which it takes no more of this backfill. It leaves the slots that live runs will

@@ -107,7 +107,7 @@ impl Waited {
 /// Whether the leader has not looked up one of the `needs` of a run yet.
 fn lacks_look_up(ledger: &Ledger, run: &OpenRun, ties: &Ties) -> bool {
     ties.needs.iter().any(|(link, within_s)| match within_s {
-        0 => run.trigger != Trigger::Retry && !ledger.is_part(run.id) && ledger.needed().awaited(run.id, link.id).is_none(),
+        0 => ledger.kind_of(run).checks_needs() && ledger.needed().awaited(run.id, link.id).is_none(),
         _ => ledger.last_success(link.id).is_none(),
     })
 }
@@ -144,14 +144,15 @@ pub fn is_under_way(ledger: &Ledger, run: &OpenRun, needed: JobId) -> bool {
     let Some(awaited) = ledger.needed().awaited(run.id, needed) else { return ledger.has_job(needed) };
     let Some(due) = awaited.due else { return false };
     let has_it_ahead = |it: &Backfill| it.state == BackfillState::Running && (it.cursor..it.until).contains(&due);
-    ledger.is_open_at(needed, due) || ledger.backfills_of(ledger.root_of(needed)).any(|open| has_it_ahead(&open.progress))
+    ledger.occurrences().is_open_at(needed, due)
+        || ledger.backfills_of(ledger.graph().root_of(needed)).any(|open| has_it_ahead(&open.progress))
 }
 
 /// Whether a run is skipped if it does not start within `start_deadline_s` after its wait. Others start late, as `catch_up` allows. A
 /// shard always does, because it waits for the slots of its siblings.
 pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
     let is_punctual = spec.catch_up == CatchUp::None && !is_patient(ledger, run);
-    ledger.bound_to(run.id).is_some() || is_punctual && (is_fire(run) || run.trigger == Trigger::After)
+    ledger.bound_to(run.id).is_some() || (is_punctual && ledger.kind_of(run).follows_catch_up())
 }
 
 /// Whether a run may still start after `start_deadline_s`.

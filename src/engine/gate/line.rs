@@ -90,8 +90,8 @@ fn may_go_ahead(ledger: &Ledger, run: &OpenRun) -> bool {
     let is_strict = || ledger.packed_job(run.job).is_some_and(|job| job.head().overlap != Overlap::Allow);
     let may_overlap = ledger.fan_out_of(run).is_some() && is_strict() && ledger.fan_outs_of(run.job).next().is_some();
     !may_overlap
-        && !ledger.has_run_limit(run.job)
-        && ledger.backfill_of(run.id).is_none()
+        && !ledger.policies().has_run_limit(run.job)
+        && !ledger.kind_of(run).goes_last()
         && ledger.ties(run.job).is_none_or(|ties| !ties.waits())
 }
 

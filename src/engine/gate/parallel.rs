@@ -47,13 +47,9 @@ pub fn clash(ledger: &Ledger, run: &OpenRun) -> Clash {
     }
 }
 
-/// A repair, a final step or the work of a timer is never skipped or replaced, and does neither to others (PROTOCOL I10, J5, K4, M4).
 fn always_waits(ledger: &Ledger, run: &OpenRun) -> bool {
-    run.trigger == Trigger::Repeat
-        || ledger.is_of_timer(run.id)
-        || ledger.is_final_run(run.id)
-        || ledger.backfill_of(run.id).is_some()
-        || ledger.membership(run.id).is_some_and(|place| place.resumes > 0)
+    // The repeat of a lost ledger has no flow any more, so only its trigger shows that it is a repair.
+    run.trigger == Trigger::Repeat || !ledger.kind_of(run).competes_by_overlap()
 }
 
 fn is_cancelled(ledger: &Ledger, fan_out: &OpenRun) -> bool {

@@ -10,8 +10,8 @@ use chrono_flow_model::{Lock, Per, RunId, UnixMs, WorkerId};
 pub fn rank(ledger: &Ledger, run: &OpenRun) -> (bool, Reverse<i32>, bool, UnixMs, Option<u32>, RunId) {
     let part = ledger.membership(run.id).and_then(|place| place.part);
     // A large fan-out must not make the other jobs of its folder miss their fires.
-    let gives_way = part.is_some() && ledger.has_run_limit(run.job) && ledger.locks_for(run).is_empty();
-    (ledger.backfill_of(run.id).is_some(), Reverse(ledger.priority_of(run.job)), gives_way, ledger.waits_since(run), part, run.id)
+    let gives_way = part.is_some() && ledger.policies().has_run_limit(run.job) && ledger.locks_for(run).is_empty();
+    (ledger.kind_of(run).goes_last(), Reverse(ledger.policies().priority_of(run.job)), gives_way, ledger.waits_since(run), part, run.id)
 }
 
 #[derive(Default)]

@@ -6,12 +6,12 @@ use std::rc::Rc;
 
 use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
 use crate::wide::{FolderTurns, Width};
-use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, TIMERS};
+use chrono_flow_ledger::{Ledger, OpenRun, PlaceLimit, WaitLimit};
+use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::time::{SECOND_MS, secs_to_ms};
 use chrono_flow_model::worker::Stay;
-use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, UnixMs, WorkerId};
 
 use super::gaps::{Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, is_patient, last_places, slot_limits};
 use super::limits::{Waited, is_under_way, may_start_late};
@@ -162,8 +162,8 @@ impl<'a> Pass<'a> {
 
     /// A run waits for `overlap` without a limit, and so does a backfill for live runs, and a timer for the end of a pause.
     fn check_earlier_runs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
-        let yields = self.ledger.yields_in_line(run, self.now, &mut self.times_under_way).is_some();
-        if !yields && !self.ledger.is_held_by_pause(run, self.now) && self.ledger.ahead_of(run).is_empty() && !self.lacks_gap(run) {
+        let yields = self.ledger.gate().yields_in_line(run, self.now, &mut self.times_under_way).is_some();
+        if !yields && !self.ledger.gate().is_held_by_pause(run, self.now) && self.ledger.ahead_of(run).is_empty() && !self.lacks_gap(run) {
             return Continue(());
         }
         waited.excuse();
@@ -191,7 +191,12 @@ impl<'a> Pass<'a> {
     /// A backfill waits for an occurrence as long as that is under way. Otherwise nothing would end its wait, so it has `wait_max_s`, too.
     fn check_needs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
         let Some((needed, within_s)) = self.ledger.unmet_need(run, self.now) else { return Continue(()) };
-        if self.ledger.is_of_timer(run.id) || *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id) {
+        let waits_on = match self.ledger.kind_of(run).wait_limit() {
+            WaitLimit::OfJob => false,
+            WaitLimit::UnlessBlockingFires => *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id),
+            WaitLimit::None => true,
+        };
+        if waits_on {
             waited.excuse();
             return Break(Ruling::Wait);
         }
@@ -208,7 +213,7 @@ impl<'a> Pass<'a> {
     fn check_forgotten_worker(&self, run: &OpenRun, supply: Supply) -> Check {
         let Some(worker) = self.ledger.bound_to(run.id).filter(|_| supply == Supply::Nobody) else { return Continue(()) };
         let session = self.ledger.sessions().chain(self.ledger.ended_sessions()).find(|session| session.worker == *worker);
-        let why = match (self.ledger.stay_of(worker), session) {
+        let why = match (self.ledger.workers().stay_of(worker), session) {
             (Stay::Temporary, session) if session.is_none_or(|session| session.ended_at.is_some()) => "has left",
             (Stay::Expiring, None) => "was forgotten",
             _ => return Continue(()),
@@ -237,29 +242,33 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// A fire waits for a place in its folder as it would for a slot. Work that has begun, or that a person has asked for, waits longer.
+    /// A run waits while its folder has `runs_max` runs at workers.
     fn check_share(&mut self, run: &OpenRun, waited: &mut Waited, demand: &Demand) -> Check {
         let Pass { ledger, now, .. } = *self;
         let spec = &demand.spec;
         let Some(full) = self.shares.full(ledger, run, now) else { return Continue(()) };
         let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / SECOND_MS, full.text(ledger))));
-        if run.trigger == Trigger::Schedule {
-            let waited_ms = waited.unblock(ledger, run, now);
-            if waited_ms > secs_to_ms(spec.start_deadline_s) && !may_start_late(ledger, run, spec, waited_ms, now) {
-                return missed(waited_ms);
+        let kind = ledger.kind_of(run);
+        match kind.place_limit() {
+            PlaceLimit::StartDeadline => {
+                let waited_ms = waited.unblock(ledger, run, now);
+                if waited_ms > secs_to_ms(spec.start_deadline_s) && !may_start_late(ledger, run, spec, waited_ms, now) {
+                    return missed(waited_ms);
+                }
             }
-        } else {
-            waited.excuse();
-            // Their groups and queues limit their number.
-            if ledger.is_part(run.id) || ledger.backfill_of(run.id).is_some() || ledger.is_final_run(run.id) || ledger.is_of_timer(run.id) {
+            PlaceLimit::CatchUpWindow => {
+                waited.excuse();
+                let waited_ms = waited.lack_place(now);
+                if waited_ms > MANUAL_WAIT_MS.max(secs_to_ms(spec.catch_up_window_s)) {
+                    return missed(waited_ms);
+                }
+            }
+            PlaceLimit::None => {
+                waited.excuse();
                 return Break(self.keep_place(run, demand));
             }
-            let waited_ms = waited.lack_place(now);
-            if waited_ms > MANUAL_WAIT_MS.max(secs_to_ms(spec.catch_up_window_s)) {
-                return missed(waited_ms);
-            }
         }
-        if matches!(run.trigger, Trigger::Schedule | Trigger::Manual | Trigger::After) && self.is_one_too_many(run, spec.queue_max) {
+        if kind.queues_for_place() && self.is_one_too_many(run, spec.queue_max) {
             return Break(Ruling::Skip(
                 Reason::Missed,
                 format!("`queue_max` runs of the job were already waiting for {}", full.text(ledger)),
@@ -276,37 +285,34 @@ impl<'a> Pass<'a> {
         }
         // A backfill or a timer always waits for a spare slot, but never for the absent worker of a part.
         let is_exempt = match supply {
-            Supply::Workers { .. } => self.ledger.backfill_of(run.id).is_some() || self.ledger.is_of_timer(run.id),
+            Supply::Workers { .. } => self.ledger.kind_of(run).waits_for_room(),
             Supply::Nobody => self.leader.is_new || is_patient(self.ledger, run) && demand.worker.is_none(),
         };
         if is_exempt || !self.is_too_late(run, demand, supply, waited_ms) {
             return Continue(());
         }
         let (reason, cause) = self.why_late(demand, supply, waited_ms);
-        let pin = if self.ledger.pinned_to(run).is_some() { " (`same_worker`: a repair from the root chooses another one)" } else { "" };
+        let pin =
+            if self.ledger.gate().pinned_to(run).is_some() { " (`same_worker`: a repair from the root chooses another one)" } else { "" };
         Break(Ruling::Skip(reason, cause + pin))
     }
 
     // ---- runs that have passed
 
     fn spread(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec, supply: Supply) -> Ruling {
-        let is_backfill = self.ledger.backfill_of(run.id).is_some();
+        let kind = self.ledger.kind_of(run);
         let earlier = self.ledger.fan_outs_of(run.job).count();
         if earlier > spec.queue_max as usize {
             let cause = "too many earlier runs of the job still had open parts (`queue_max`)";
-            return if is_backfill || self.ledger.is_of_timer(run.id) {
-                Ruling::Wait
-            } else {
-                Ruling::Skip(Reason::QueueFull, cause.into())
-            };
+            return if kind.waits_for_room() { Ruling::Wait } else { Ruling::Skip(Reason::QueueFull, cause.into()) };
         }
         let Supply::Workers { slots } = supply else { return Ruling::Wait };
         if !self.fan_outs.take(&spec.name, Width::of_job(self.ledger, run.job), self.now.0) {
             return self.wait_for_turn(run, waited, spec);
         }
-        let runs_max = self.ledger.run_limits(run.job).map(|(_, max)| max).min();
+        let runs_max = self.ledger.policies().run_limits(run.job).map(|(_, max)| max).min();
         let slots = runs_max.map_or(slots, |max| slots.min(max));
-        let may_wait = earlier > 0 || !spec.locks.is_empty() || is_backfill || runs_max.is_some();
+        let may_wait = earlier > 0 || !spec.locks.is_empty() || kind.goes_last() || runs_max.is_some();
         let least = if may_wait { WAITING_SHARDS_MIN } else { OPEN_SHARDS_MIN };
         Ruling::Spread { room: slots.saturating_mul(SHARDS_PER_SLOT).max(least) }
     }
@@ -320,7 +326,7 @@ impl<'a> Pass<'a> {
         let has_slot = |health: &Health| limits.is_none_or(|limits| Some(&health.outstanding) < limits.get(&health.session.id));
         let has_locks = |health: &Health| self.places.have_room(demand.locks, &health.session.worker);
         let is_candidate = |health: &Health| demand.fits(health) && has_slot(health) && has_locks(health);
-        let other = self.fleet.choose_other(&demand.spec, ledger.failed_on(run.id), is_candidate);
+        let other = self.fleet.choose_other(&demand.spec, ledger.retries().failed_on(run.id), is_candidate);
         let session = other.or_else(|| self.fleet.choose_among(&demand.spec, is_candidate))?;
 
         self.places.take(demand.locks, &ledger.session(session)?.worker);
@@ -333,7 +339,7 @@ impl<'a> Pass<'a> {
 
     /// A run stays first at its locks while it lacks a worker or a place. A backfill gives way, because it may wait for long.
     fn keep_place(&mut self, run: &OpenRun, demand: &Demand) -> Ruling {
-        if !demand.locks.is_empty() && self.ledger.backfill_of(run.id).is_none() {
+        if !demand.locks.is_empty() && !self.ledger.kind_of(run).goes_last() {
             self.reserve(demand);
         }
         Ruling::Wait
@@ -345,14 +351,9 @@ impl<'a> Pass<'a> {
     fn demand(&mut self, run: &OpenRun) -> Option<Demand<'a>> {
         let ledger = self.ledger;
         let spec = self.specs.entry(run.job).or_insert_with(|| Some(Rc::new(ledger.job(run.job)?.spec))).clone()?;
-        let level = match run.trigger {
-            _ if ledger.is_of_timer(run.id) => TIMERS,
-            Trigger::Repeat => OCCURRENCES,
-            _ if ledger.backfill_of(run.id).is_some() => CALENDARS,
-            _ => FLOWS,
-        };
+        let level = ledger.kind_of(run).level_at_gate();
         let is_for_each_worker = ledger.fan_out_of(run).is_some_and(|fan_out| fan_out.shards.is_none());
-        Some(Demand { spec, locks: ledger.locks_for(run), worker: ledger.only_worker(run), level, is_for_each_worker })
+        Some(Demand { spec, locks: ledger.locks_for(run), worker: ledger.gate().only_worker(run), level, is_for_each_worker })
     }
 
     fn supply(&self, demand: &Demand) -> Supply {
@@ -365,7 +366,7 @@ impl<'a> Pass<'a> {
 
     fn is_too_late(&mut self, run: &OpenRun, demand: &Demand, supply: Supply, waited_ms: i64) -> bool {
         let spec = &demand.spec;
-        if run.trigger == Trigger::Manual {
+        if self.ledger.kind_of(run).is_awaited_by_person() {
             return waited_ms > MANUAL_WAIT_MS || supply == Supply::Nobody && self.is_one_too_many(run, spec.queue_max);
         }
         if waited_ms <= secs_to_ms(spec.start_deadline_s) {
@@ -384,17 +385,17 @@ impl<'a> Pass<'a> {
         }
         let Some(worker) = demand.worker else { return self.fleet.why_nobody_from(demand.level, &demand.spec, waited_ms, None) };
         let cause = match self.fleet.sessions.values().find(|health| health.session.worker == *worker) {
-            _ if !self.ledger.allows_worker(&demand.spec.name, worker) => {
+            _ if !self.ledger.workers().allows_worker(&demand.spec.name, worker) => {
                 format!("the worker {worker} is not one of the `workers` in the policy of the job's folder")
             }
-            Some(health) if !self.ledger.suits(&demand.spec)(&health.session) => {
-                match self.ledger.container_refusal(&demand.spec, &health.session) {
+            Some(health) if !self.ledger.workers().suits(&demand.spec)(&health.session) => {
+                match self.ledger.workers().container_refusal(&demand.spec, &health.session) {
                     Some(why) => format!("it needs the worker {worker}. There, {why}"),
                     None => format!("the worker {worker} has no user for this job (--run-as)"),
                 }
             }
             Some(health) if health.level < FLOWS => format!("the version of the worker {worker} was too old for fan-outs"),
-            Some(health) if health.level < self.ledger.level_to_run(&demand.spec) => {
+            Some(health) if health.level < self.ledger.workers().level_to_run(&demand.spec) => {
                 format!("the version of the worker {worker} was too old for this job")
             }
             _ if self.ledger.is_drained(worker) => format!("the worker {worker} was drained for {s} s"),
@@ -426,7 +427,7 @@ impl<'a> Pass<'a> {
     /// Only a schedule can add fan-outs to this line for ever. All others were paced before.
     fn wait_for_turn(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec) -> Ruling {
         waited.excuse();
-        if run.trigger == Trigger::Schedule && self.is_one_too_many(run, spec.queue_max.max(1)) {
+        if self.ledger.kind_of(run).is_punctual_fire() && self.is_one_too_many(run, spec.queue_max.max(1)) {
             return Ruling::Skip(Reason::QueueFull, "`queue_max` runs of the job were already waiting for their turn to fan out".into());
         }
         Ruling::Wait

@@ -25,16 +25,16 @@ impl<'a> Shares<'a> {
         if ledger.fan_out_of(run).is_some() {
             return None;
         }
-        ledger.run_limits(run.job).find_map(|(folder, runs_max)| {
-            let leaves_quarter = ledger.backfill_of(run.id).is_some() && !holds_up_fire(ledger, run, now);
+        ledger.policies().run_limits(run.job).find_map(|(folder, runs_max)| {
+            let leaves_quarter = ledger.kind_of(run).goes_last() && !holds_up_fire(ledger, run, now);
             let usable = if leaves_quarter { (runs_max - runs_max.div_ceil(4)).max(1) } else { runs_max };
-            let taken = ledger.runs_in(folder) + self.0.get(folder).unwrap_or(&0);
+            let taken = ledger.policies().runs_in(folder) + self.0.get(folder).unwrap_or(&0);
             (taken >= usable).then_some(Full { folder, runs_max, usable })
         })
     }
 
     pub fn take(&mut self, ledger: &'a Ledger, run: &OpenRun) {
-        ledger.run_limits(run.job).for_each(|(folder, _)| *self.0.entry(folder).or_default() += 1);
+        ledger.policies().run_limits(run.job).for_each(|(folder, _)| *self.0.entry(folder).or_default() += 1);
     }
 }
 
@@ -46,7 +46,8 @@ impl Full<'_> {
         if usable < runs_max {
             text += &format!(" (a backfill uses at most {usable})");
         }
-        if let Some(worker) = ledger.holders_of_places(folder).find(|run| ledger.is_unreachable(run)).and_then(|run| ledger.worker_of(run))
+        if let Some(worker) =
+            ledger.policies().holders_of_places(folder).find(|run| ledger.is_unreachable(run)).and_then(|run| ledger.worker_of(run))
         {
             text += &format!(" (the silent worker {worker} holds places until it returns, an admin forgets it, or `lost_after_s` ends)");
         }

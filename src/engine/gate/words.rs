@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_ledger::{Ledger, OpenRun, RunOrigin};
 use chrono_flow_model::jobs::spec_text::level_of;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::time::SECOND_MS;
@@ -23,8 +23,8 @@ pub fn lock_infos(ledger: &Ledger, now: UnixMs) -> Vec<LockInfo> {
         run_id: Some(run.id),
         job_id: Some(run.job),
         job_name: run.job(ledger).map(|job| job.head().name.to_owned()),
-        worker_id: ledger.worker_of(run).or(ledger.only_worker(run)).cloned(),
-        priority: ledger.priority_of(run.job),
+        worker_id: ledger.worker_of(run).or(ledger.gate().only_worker(run)).cloned(),
+        priority: ledger.policies().priority_of(run.job),
         since: if run.assigned.is_some() { run.start_at } else { ledger.waits_since(run) },
     };
     let info = |name: &str, Lock { max, per }| {
@@ -56,7 +56,7 @@ fn is_waiting(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
 /// The wait of a run at the gate, or of one that a policy or a flag keeps from all workers. It names no job of another folder.
 pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
     let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id))?;
-    if ledger.is_held_by_pause(run, now) {
+    if ledger.gate().is_held_by_pause(run, now) {
         return Some(wait(WaitKind::Pause, "the end of the pause of its job".to_owned()));
     }
     if ledger.is_gated(run) { Some(awaited(ledger, run, now)) } else { for_policy(ledger, run, now) }
@@ -125,7 +125,7 @@ fn needed_occurrence(ledger: &Ledger, run: &OpenRun, job: JobId) -> String {
     let Some(awaited) = ledger.needed().awaited(run.id, job) else { return ", whose due time is still being looked up".into() };
     let Some(due) = awaited.due else { return ", but that job has no due time at or before that of this run".into() };
     // A repair opens an occurrence again.
-    match if ledger.is_open_at(job, due) { Some(Verdict::OPEN) } else { awaited.verdict } {
+    match if ledger.occurrences().is_open_at(job, due) { Some(Verdict::OPEN) } else { awaited.verdict } {
         Some(verdict) if verdict.is_idle() => format!(", which has had nothing to do since {due}"),
         Some(verdict) => format!(" due at {due}, whose result is `{}`", verdict.result.name()),
         None => format!(" due at {due}, of which no run is known"),
@@ -157,29 +157,36 @@ fn for_policy(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
         return Some(wait(WaitKind::Policy, full.text(ledger)));
     }
     let job = ledger.job(run.job)?.spec;
-    let Some(worker) = ledger.only_worker(run) else { return lacking_worker(ledger, &job).or_else(|| for_end_of_drain(ledger, &job)) };
-    if let Some(why) = ledger.sessions().find(|it| it.worker == *worker).and_then(|session| ledger.container_refusal(&job, session)) {
+    let Some(worker) = ledger.gate().only_worker(run) else {
+        return lacking_worker(ledger, &job).or_else(|| for_end_of_drain(ledger, &job));
+    };
+    if let Some(why) =
+        ledger.sessions().find(|it| it.worker == *worker).and_then(|session| ledger.workers().container_refusal(&job, session))
+    {
         return Some(wait(WaitKind::OwnWorker, format!("the worker {worker}. There, {why}")));
     }
     let text = format!("the worker {worker}, which is not one of the `workers` in the policy of the job's folder");
-    (!ledger.allows_worker(&job.name, worker)).then(|| wait(WaitKind::Policy, text))
+    (!ledger.workers().allows_worker(&job.name, worker)).then(|| wait(WaitKind::Policy, text))
 }
 
 fn for_end_of_drain(ledger: &Ledger, job: &JobSpec) -> Option<Wait> {
-    let (folder, _) = ledger.policies_of(&job.name).find(|(_, policy)| !policy.workers.is_empty())?;
-    let mut allowed = ledger.sessions().filter(|it| ledger.allows_worker(&job.name, &it.worker) && ledger.matches(job, it)).peekable();
+    let (folder, _) = ledger.policies().policies_of(&job.name).find(|(_, policy)| !policy.workers.is_empty())?;
+    let mut allowed = ledger
+        .sessions()
+        .filter(|it| ledger.workers().allows_worker(&job.name, &it.worker) && ledger.workers().matches(job, it))
+        .peekable();
     let text = format!("a worker that the policy of `{folder}` allows, and that is not drained");
     (allowed.peek().is_some() && allowed.all(|it| ledger.is_drained(&it.worker))).then(|| wait(WaitKind::Policy, text))
 }
 
 fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
-    match ledger.only_worker(run) {
-        Some(worker) if ledger.pinned_to(run).is_some() => {
+    match ledger.gate().only_worker(run) {
+        Some(worker) if ledger.gate().pinned_to(run).is_some() => {
             let drain = if ledger.is_drained(worker) { ", which is drained" } else { "" };
             wait(WaitKind::OwnWorker, format!("the worker {worker} (`same_worker`){drain}"))
         }
         Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}")),
-        None if ledger.backfill_of(run.id).is_some() => {
+        None if ledger.kind_of(run).goes_last() => {
             wait(WaitKind::Worker, "a slot that live runs don't need while it runs, at a matching worker of this version")
         }
         None => wait(WaitKind::Worker, "a worker"),
@@ -191,11 +198,11 @@ fn new_feature(ledger: &Ledger, run: &OpenRun) -> Option<&'static str> {
     let job = ledger.packed_job(run.job)?;
     if run.trigger == Trigger::Repeat {
         Some("older ones can't run a repeat")
-    } else if ledger.is_of_timer(run.id) {
+    } else if ledger.kind_of(run).origin == RunOrigin::Timer {
         Some("older ones can't run timers and hooks")
     } else if job.level() >= OCCURRENCES {
         Some("older ones don't know all fields of the job")
-    } else if ledger.uses_stored_secrets(&job.unpack().spec) {
+    } else if ledger.secrets().uses_stored_secrets(&job.unpack().spec) {
         Some("older ones can't receive stored secrets")
     } else if level_of(&job.unpack().spec) >= OCCURRENCES {
         Some("older ones don't set CHRONO_FLOW_DATE, CHRONO_FLOW_TIME_ZONE or CHRONO_FLOW_MOVED_FROM")
@@ -209,7 +216,7 @@ fn full_lock(ledger: &Ledger, run: &OpenRun, name: &str) -> Option<String> {
     if max == 0 {
         return Some(format!("the lock `{name}`, whose `max` is 0"));
     }
-    let worker = ledger.only_worker(run).filter(|_| per == Per::Worker);
+    let worker = ledger.gate().only_worker(run).filter(|_| per == Per::Worker);
     let holders: Vec<_> = ledger.holders(name).filter(|holder| worker.is_none() || ledger.worker_of(holder) == worker).collect();
     let names: BTreeSet<String> = holders.iter().filter_map(|it| Some(ledger.name_for(run.job, it.job(ledger)?.head().name))).collect();
     let more = if names.len() > NAMED_MAX { " and others" } else { "" };

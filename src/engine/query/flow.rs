@@ -25,7 +25,7 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
     // Only the rows have a repair that never started.
     let is_replaced = |group: &Group| {
         let has_rows = || steps_of_rows(group.members.len() as u32, &rows).iter().all(|step| step.run.is_some());
-        ledger.has_unstarted_repair(id) && group.state() != RunState::Succeeded && has_rows()
+        ledger.flows().has_unstarted_repair(id) && group.state() != RunState::Succeeded && has_rows()
     };
     let group = kept.as_ref().filter(|group| !is_replaced(group));
     let (steps, scheduled_at, resumes) = match group {
@@ -158,7 +158,7 @@ fn slowest_path(steps: &[Step]) -> Vec<u32> {
 /// Counts those that have ended since then, by root.
 pub fn failed_since(ledger: &Ledger, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
     let mut found = BTreeMap::new();
-    for (ended_at, group) in ledger.kept_flows().take_while(|(ended_at, _)| *ended_at >= since) {
+    for (ended_at, group) in ledger.occurrences().kept_flows().take_while(|(ended_at, _)| *ended_at >= since) {
         if let Some(root) = group.ends().next().filter(|root| root.state == RunState::Succeeded)
             && group.state() == RunState::Failed
         {
@@ -183,7 +183,7 @@ pub fn up_to(ledger: &Ledger, names: &[&str]) -> BTreeSet<JobId> {
 /// The names of the ancestors of a job in flows that are open or can be resumed. Deleted ones count, because their values stay.
 pub fn earlier_in_known_flows(ledger: &Ledger, job: JobId) -> Vec<String> {
     let name = |member: &Member| ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name).to_owned();
-    let members = BTreeMap::from_iter(ledger.all_flows().flat_map(|flow| ancestors(flow, job)).map(|member| (member.job, member)));
+    let members = BTreeMap::from_iter(ledger.flows().all_flows().flat_map(|flow| ancestors(flow, job)).map(|member| (member.job, member)));
     members.into_values().map(name).collect()
 }
 

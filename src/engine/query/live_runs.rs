@@ -39,8 +39,7 @@ pub fn last_runs(ledger: &Ledger, jobs: &[JobId], now: UnixMs) -> Vec<Run> {
     let mut newest: HashMap<JobId, Run> = HashMap::new();
     let mut offer = |run: Run| {
         let is_newer = |known: &Run| RunCursor::of(known) < RunCursor::of(&run);
-        let is_backfill = run.is_backfill() || ledger.backfill_of(run.id).is_some();
-        if !is_backfill && !run.is_part() && !ledger.is_part(run.id) && newest.get(&run.job_id).is_none_or(is_newer) {
+        if ledger.speaks_for_job(&run) && newest.get(&run.job_id).is_none_or(is_newer) {
             newest.insert(run.job_id, run);
         }
     };

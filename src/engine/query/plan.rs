@@ -100,7 +100,7 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
     let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
     let sessions = BTreeMap::from_iter(ledger.sessions().map(|session| (&session.worker, session)));
     let slots = |job: &Job| -> u32 {
-        let suits = ledger.suits(&job.spec);
+        let suits = ledger.workers().suits(&job.spec);
         ready()
             .filter(|worker| worker.matches(&job.spec) && invitation::allow(&worker.folders, &job.spec.name))
             .filter(|worker| sessions.get(&worker.id).is_none_or(|session| suits(session)))
@@ -108,8 +108,8 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
             .sum()
     };
     let folders: BTreeSet<&str> =
-        ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).chain(ledger.folders_with_own_workers()).collect();
-    let has_container_workers = ledger.has_container_workers();
+        ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).chain(ledger.workers().folders_with_own_workers()).collect();
+    let has_container_workers = ledger.workers().has_container_workers();
     // By labels, by the innermost folder that has workers of its own, and by `container`. They decide which workers may run a job.
     let mut groups: HashMap<_, Group> = HashMap::new();
     let mut all = Load::new();

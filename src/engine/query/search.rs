@@ -124,7 +124,7 @@ pub fn folders(ledger: &Ledger, counted: &FolderCounts) -> Vec<FolderInfo> {
     for (path, folder) in ledger.folders() {
         folders.entry(path).or_default().1 = folder;
     }
-    for (path, _) in ledger.policies() {
+    for (path, _) in ledger.policies().iter() {
         folders.entry(path).or_default();
     }
     let info = |(path, (jobs, folder)): (&str, (u64, Folder))| {

@@ -143,12 +143,12 @@ impl SortIndex {
             accepts(head.name, head.is_enabled) && filter.labels.iter().all(|(name, value)| entry.has_label(name, value.as_deref()))
         };
         let roots = sorting.is_of_flows.then(|| ledger.roots());
-        let is_of_kind = |id| roots.as_ref().is_none_or(|roots| roots.contains(&id) || ledger.is_step(id));
+        let is_of_kind = |id| roots.as_ref().is_none_or(|roots| roots.contains(&id) || ledger.graph().is_step(id));
         let matches = |id, entry: &Entry| sorting.is_among(id) && is_of_kind(id) && (!is_filtered || passes_filter(entry));
         let is_match = |id| self.entry(id).is_some_and(|entry| matches(id, entry));
         let folded_into = |id| {
-            let root = (sorting.folds_steps && ledger.is_step(id)).then(|| ledger.root_of(id));
-            root.filter(|root| !ledger.is_step(*root) && is_match(*root))
+            let root = (sorting.folds_steps && ledger.graph().is_step(id)).then(|| ledger.graph().root_of(id));
+            root.filter(|root| !ledger.graph().is_step(*root) && is_match(*root))
         };
         let has_row = |((_, id), _): &(&(Box<str>, JobId), &Entry)| folded_into(*id).is_none();
 
@@ -170,7 +170,7 @@ impl SortIndex {
         let mut page = sorting.page(rows, total, |entry| (search::as_it_fires(ledger, &entry.job), entry.job.bytes()));
         if sorting.folds_steps {
             page.add_steps(|root| {
-                let flow = if ledger.is_step(root) { Vec::new() } else { ledger.job_flow(root, sorting.as_of).steps };
+                let flow = if ledger.graph().is_step(root) { Vec::new() } else { ledger.job_flow(root, sorting.as_of).steps };
                 flow.iter().filter_map(|step| step.job_id).filter(|step| folded_into(*step) == Some(root) && is_match(*step)).collect()
             });
         }

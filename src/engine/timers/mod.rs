@@ -172,7 +172,7 @@ impl Releases {
     fn sessions_for(&mut self, ledger: &Ledger, id: JobId, now: UnixMs, fleet: &mut Fleet) -> Vec<Option<SessionId>> {
         let timers = ledger.timers();
         let released_max = match () {
-            () if ledger.timer_hold(id, now).is_some() => 0,
+            () if ledger.timer_rules().timer_hold(id, now).is_some() => 0,
             () if ledger.is_strict(id) => 1,
             () if timers.released_len() >= RELEASED_IN_ALL_MAX => RELEASED_MIN,
             () if ledger.is_gated_job(id) || ledger.children_of(id).next().is_some() => RELEASED_AT_GATE_MAX,

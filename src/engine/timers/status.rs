@@ -1,6 +1,6 @@
 //! The state of timers, as users see it.
 
-use chrono_flow_ledger::{Ledger, TimerHold};
+use chrono_flow_ledger::{Ledger, RunOrigin, TimerHold};
 use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, Timer, UnixMs};
 
@@ -60,7 +60,7 @@ impl TimerQueue {
         let due = state.due_len(job, now) + queued().filter(|run| run.scheduled_at <= now).count() as u64;
         let is_full =
             || ledger.unrecorded_len() >= unrecorded_max || Width::of_flow(ledger, job).waits_for_database(ledger, job, unrecorded_max);
-        let wait = match (ledger.timer_hold(job, now), first) {
+        let wait = match (ledger.timer_rules().timer_hold(job, now), first) {
             (Some(TimerHold::Restore), _) => TimerWait::Hold,
             (Some(TimerHold::Pause), _) => TimerWait::Paused,
             (_, Some(run)) => TimerWait::Run(run.id),
@@ -77,8 +77,10 @@ impl TimerQueue {
 /// A later step that keeps the flow of this root open, and can't start.
 fn waiting_step(ledger: &Ledger, root: JobId, now: UnixMs) -> Option<RunId> {
     let mut open = ledger.later_steps(root).into_iter().flat_map(|step| ledger.open_runs_of(step));
-    open.find(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id) && ledger.is_of_timer(run.id))
-        .map(|run| run.id)
+    open.find(|run| {
+        run.assigned.is_none() && run.start_at <= now && !ledger.is_spread(run.id) && ledger.kind_of(run).origin == RunOrigin::Timer
+    })
+    .map(|run| run.id)
 }
 
 /// The event for an open run or flow that keeps timers waiting, where a fire would be missed. A rule with that event has its own time.
@@ -90,10 +92,12 @@ pub fn stall(ledger: &Ledger, rule: &Rule, run: &Run, now: UnixMs) -> Option<Eve
     let event = match run.started_at {
         Some(started_at) => {
             let has_due = ledger.timers().next_at(run.job_id).is_some_and(|at| at <= now);
-            (has_due && is_long(started_at) && ledger.timer_hold(run.job_id, now) == Some(TimerHold::Overlap)).then_some(Event::LongRunning)
+            (has_due && is_long(started_at) && ledger.timer_rules().timer_hold(run.job_id, now) == Some(TimerHold::Overlap))
+                .then_some(Event::LongRunning)
         }
         None => {
-            let open = ledger.open_run(run.id).filter(|open| ledger.outlasts_pause(open.id) && !ledger.is_held_by_pause(open, now))?;
+            let open =
+                ledger.open_run(run.id).filter(|open| ledger.kind_of(open).has_open_timer && !ledger.gate().is_held_by_pause(open, now))?;
             let is_late = if open.assigned.is_some() {
                 // In a backlog, it is usual to wait for a slot.
                 is_long(open.start_at)

@@ -1,94 +1,89 @@
-//! Imports the settings and jobs of the database when a new ledger begins. There are none, or those of a lost ledger (PROTOCOL A5).
+//! Begins a new ledger, with the settings and jobs of the database. There are none, or those of a lost ledger or a backup (PROTOCOL A5, A6).
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
+use crate::apply::{changes, coverage, settings};
 use crate::command::{Import, Imported, Reply};
 use crate::maps::densely;
 use crate::packed::{Head, PackedJob};
+use crate::read::earlier_ledger::Restored;
 use crate::state::Ledger;
-use chrono_flow_model::JobId;
-use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::settings::{AUDIT_NEWEST, SETTINGS_ORIGIN};
+use chrono_flow_model::settings::{AUDIT_NEWEST, RESTORED};
 use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{ClusterId, JobId, UnixMs, level};
 
 use super::turn::Turn;
 
-#[derive(Serialize, Deserialize)]
-pub struct SettingsOrigin {
-    /// The ledger that had the imported settings.
-    pub ledger: Option<u64>,
-    /// The kinds and keys of settings that it had, and the database has lost.
-    pub missing: Vec<(Box<str>, Box<str>)>,
+pub(super) fn resume(ledger: &mut Ledger, after: Option<UnixMs>) -> Reply {
+    if !ledger.has_begun || after.is_none() {
+        return Reply::NotYet;
+    }
+    let Some(backup_at) = ledger.on_hold_since() else { return Reply::Refused };
+    settings::keep(ledger, RESTORED.name, "", serde_json::to_string(&Restored { backup_at, resumed_after: after }).ok());
+    Reply::Done
 }
 
-impl Ledger {
-    #[doc(hidden)]
-    pub fn settings_origin(&self) -> Option<SettingsOrigin> {
-        serde_json::from_str(self.setting(SETTINGS_ORIGIN.name, "")?).ok()
+pub(super) fn import_settings(ledger: &mut Ledger, settings: Vec<(Box<str>, Box<str>, Box<str>)>) -> Reply {
+    if ledger.earlier_ledger().has_its_settings() {
+        return Reply::Refused;
     }
+    for (kind, key, value) in settings {
+        let is_set = if *kind == *AUDIT_NEWEST.name { ledger.audit.newest.is_some() } else { ledger.setting(&kind, &key).is_some() };
+        if !is_set {
+            settings::keep(ledger, &kind, &key, Some(value.into()));
+        }
+    }
+    settings::count_jobs(ledger);
+    Reply::Done
+}
 
-    /// Whether the import of settings is over.
-    #[doc(hidden)]
-    pub fn has_its_settings(&self) -> bool {
-        self.has_begun || self.setting(SETTINGS_ORIGIN.name, "").is_some()
+pub(super) fn renumber(ledger: &mut Ledger, number: u64) -> Reply {
+    if ledger.has_begun || ledger.imported != JobId(0) || number <= ledger.number {
+        return Reply::Refused;
     }
+    ledger.number = number;
+    Reply::Done
+}
 
-    pub(super) fn import_settings(&mut self, settings: Vec<(Box<str>, Box<str>, Box<str>)>) -> Reply {
-        if self.has_its_settings() {
-            return Reply::Refused;
-        }
-        for (kind, key, value) in settings {
-            let is_set = if *kind == *AUDIT_NEWEST.name { self.audit.newest.is_some() } else { self.setting(&kind, &key).is_some() };
-            if !is_set {
-                self.keep(&kind, &key, Some(value.into()));
-            }
-        }
-        self.count_jobs();
-        Reply::Done
+pub(super) fn import(ledger: &mut Ledger, turn: &mut Turn, import: Import) -> Reply {
+    if ledger.has_begun || import.after != ledger.imported {
+        return Reply::Refused;
     }
+    // Two jobs with the same name: somebody changed the database by hand. The first one keeps the name.
+    let mut names = BTreeSet::new();
+    let jobs = import.jobs.iter().filter(|job| names.insert(&job.definition.name) && ledger.job_named(&job.definition.name).is_none());
+    for &Imported { id, revision, created_at, updated_at, effective_from, ref definition } in densely(Vec::from_iter(jobs)) {
+        let head = Head {
+            id,
+            revision,
+            created_at,
+            updated_at,
+            effective_from,
+            is_enabled: definition.is_enabled,
+            overlap: definition.overlap,
+            on_worker_lost: definition.on_worker_lost,
+            name: &definition.name,
+        };
+        changes::hold_job(ledger, turn, PackedJob::new(&head, &definition.text));
+        coverage::reset_coverage(ledger, id);
+    }
+    ledger.imported = import.up_to;
+    ledger.has_begun = import.begin.is_some() || mutation::is(Mutation::DecidesWhileImporting);
+    if let Some(begin) = import.begin {
+        (ledger.next_job, ledger.watermark) = (begin.next_job, begin.watermark);
+        if ledger.level() >= level::LOST_FLOWS && !ledger.jobs.is_empty() {
+            ledger.health.set_recalling(true);
+            ledger.health.set_replacing_since(Some(begin.watermark));
+        }
+    }
+    ledger.last_change = turn.index;
+    Reply::Done
+}
 
-    pub(super) fn renumber(&mut self, number: u64) -> Reply {
-        if self.has_begun || self.imported != JobId(0) || number <= self.number {
-            return Reply::Refused;
-        }
-        self.number = number;
-        Reply::Done
+pub(super) fn found(ledger: &mut Ledger, cluster: ClusterId, number: u64) -> Reply {
+    if ledger.cluster.is_none() {
+        ledger.cluster = Some(cluster);
+        ledger.number = number;
     }
-
-    pub(super) fn import(&mut self, turn: &mut Turn, import: Import) -> Reply {
-        if self.has_begun || import.after != self.imported {
-            return Reply::Refused;
-        }
-        // Two jobs with the same name: somebody changed the database by hand. The first one keeps the name.
-        let mut names = BTreeSet::new();
-        let jobs = import.jobs.iter().filter(|job| names.insert(&job.definition.name) && self.job_named(&job.definition.name).is_none());
-        for &Imported { id, revision, created_at, updated_at, effective_from, ref definition } in densely(Vec::from_iter(jobs)) {
-            let head = Head {
-                id,
-                revision,
-                created_at,
-                updated_at,
-                effective_from,
-                is_enabled: definition.is_enabled,
-                overlap: definition.overlap,
-                on_worker_lost: definition.on_worker_lost,
-                name: &definition.name,
-            };
-            self.hold(turn, PackedJob::new(&head, &definition.text));
-            self.reset_coverage(id);
-        }
-        self.imported = import.up_to;
-        self.has_begun = import.begin.is_some() || mutation::is(Mutation::DecidesWhileImporting);
-        if let Some(begin) = import.begin {
-            (self.next_job, self.watermark) = (begin.next_job, begin.watermark);
-            if self.level() >= OCCURRENCES && !self.jobs.is_empty() {
-                self.work.health.is_recalling = true;
-                self.work.health.heir_after = Some(begin.watermark);
-            }
-        }
-        self.last_change = turn.index;
-        Reply::Done
-    }
+    Reply::Done
 }

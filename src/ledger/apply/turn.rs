@@ -64,6 +64,11 @@ impl<'a> Turn<'a> {
         self.unsettled.entry(group).and_modify(|known| *known = at.max(*known)).or_insert(at);
     }
 
+    /// The values that a run has written, under any epoch.
+    pub fn values_of(&self, run: RunId) -> Values {
+        self.values.range((run, 0)..=(run, Epoch::MAX)).flat_map(|(_, values)| values.clone()).collect()
+    }
+
     pub fn touch(&mut self, effect: Effect) {
         self.effects.push(effect);
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_model::runs::timer::KEY_ENTRY;
-use chrono_flow_model::{JobId, Reason, Revision, RunId, RunState, Stage, StepEdge, UnixMs, Values, WorkerId};
+use chrono_flow_model::{JobId, Membership, Reason, Revision, RunId, RunState, Stage, StepEdge, UnixMs, Values, WorkerId};
 
 /// The approximate size of a member in memory, without its texts and edges.
 const MEMBER_BYTES: usize = 250;
@@ -115,5 +115,25 @@ impl Member {
 
     pub(crate) fn values_bytes(&self) -> usize {
         self.values.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, String::len)).sum()
+    }
+}
+
+impl Group {
+    /// The place of a step that has no run at hand.
+    #[doc(hidden)]
+    pub fn place_of(&self, id: RunId, step: u32) -> Option<Membership> {
+        let after = self.members.get(step as usize)?.after.clone();
+        let steps = self.members.len() as u32;
+        Some(Membership {
+            id,
+            step,
+            steps,
+            after,
+            part: None,
+            parts: None,
+            worker: None,
+            resumes: self.resumes,
+            released_at: self.scheduled_at,
+        })
     }
 }

@@ -1,19 +1,29 @@
 //! Groups: lists of members that are released by a rule, and have one result (PROTOCOL I). A flow releases its steps by their edges, and a
 //! fan-out its parts by a window. Nothing is counted: the next release follows from the states of the members.
 //!
-//! - `group`: one group. `state`: all of them. `round`: the current go at a flow.
-//! - `turns`: the members that may start. `result`: the result of a group.
-//! - `kept`: the index of the flows that can be resumed.
+//! - `group`: one group. `round`: the current go at a flow. `turns`: the members that may start. `result`: the result of a group.
+//! - `state` has all groups. Only the files of this folder touch its fields:
+//!   `seats` follows the runs of the members, and `rounds` the round of each flow. `waits` has what the gate needs.
+//! - `values` hands text from step to step. `late` takes the success of a lost member.
+//! - `resumable` keeps the flows that have work left, with the index in `kept`.
 
 mod group;
 mod kept;
+mod late;
 mod result;
+mod resumable;
 mod round;
+mod rounds;
+mod seats;
 mod state;
 mod turns;
+mod values;
+mod waits;
 
 pub(crate) use group::Broken;
 pub use group::{End, Group, Member};
-pub(crate) use round::{Finals, Round, RoundKind, Unreplaced};
-pub(crate) use state::{FlowState, GroupId, Seat, derived_id};
+pub(crate) use round::{Finals, Round, RoundKind};
+pub use state::FlowState;
+pub(crate) use state::{GroupId, MemberId, derived_id};
 pub(crate) use turns::Obstacle;
+pub(crate) use values::nearest_writers;

@@ -53,7 +53,7 @@ pub(crate) struct Round {
     /// The root as it was, if it was deleted, or an edit may have changed its day. So all steps have the same day.
     pub first_root: Option<PackedJob>,
     /// Only while the repair of a kept flow is open.
-    pub unreplaced: Option<Unreplaced>,
+    pub before_repair: Option<BeforeRepair>,
 }
 
 /// Whether the final steps of a round run (PROTOCOL I10).
@@ -70,7 +70,7 @@ pub(crate) enum Finals {
 
 /// A flow as it was before its repair. It comes back if the repair never starts (PROTOCOL K1).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(crate) struct Unreplaced {
+pub(crate) struct BeforeRepair {
     /// The flow itself under `None`, and its fan-outs by their steps.
     pub groups: BTreeMap<Option<u32>, Arc<Group>>,
     /// The successes of its lost runs that have arrived meanwhile, with their values (PROTOCOL F3).

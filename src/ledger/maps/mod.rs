@@ -6,10 +6,12 @@ mod shares;
 mod tree;
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
 use equivalent::{Comparable, Equivalent};
-use imbl::OrdSet;
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Deserializer};
 
 pub(super) use counts::FolderCounts;
 pub use shares::Shares;
@@ -42,6 +44,16 @@ pub(super) fn densely<T>(sorted: impl IntoIterator<Item = T>) -> impl Iterator<I
         if place % 2 == 0 { first.push(item) } else { gaps.push(item) }
     }
     first.into_iter().chain(gaps)
+}
+
+/// Reads a map without trusting its length: imbl would allocate memory for as many entries as damaged bytes claim.
+pub(super) fn read_map<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
+where
+    D: Deserializer<'de>,
+    K: Deserialize<'de> + Ord + Clone,
+    V: Deserialize<'de> + Clone,
+{
+    BTreeMap::deserialize(deserializer).map(|map| map.into_iter().collect())
 }
 
 #[cfg(test)]

@@ -1,15 +1,31 @@
-//! The content of a message about an occurrence, and the targets that have heard it.
+//! The alarms: the problems of jobs that were reported and are not over, with the targets that have heard them (PROTOCOL K3).
+//!
+//! Jobs without a notification rule use no memory here.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::{Event, JobId, Membership, Run, RunId, Times, UnixMs, Values, Verdict};
+use crate::maps::read_map;
+use chrono_flow_model::{Event, JobId, JobTrouble, Rule, UnixMs};
 
-use super::deadline::Judged;
+use super::report::{Remark, Report};
 
-/// The problems of a job that were reported, and are not over.
+/// The reported events of each job. Below level 7, that is all that there is to an alarm.
+pub(crate) type Troubles = OrdMap<JobId, JobTrouble>;
+
+/// A format of level 7.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Alarms {
+    #[serde(deserialize_with = "read_map")]
+    open: OrdMap<JobId, Arc<Alarm>>,
+    /// A snapshot has these in the part of level 3.
+    #[serde(skip)]
+    troubles: Troubles,
+}
+
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub(crate) struct Alarm {
     pub heard: BTreeSet<(Event, Box<str>)>,
@@ -31,12 +47,132 @@ pub(crate) fn is_slow(event: Event) -> bool {
     matches!(event, Event::Late | Event::LongRunning | Event::Overdue)
 }
 
-impl Alarm {
-    pub fn new(at: UnixMs) -> Alarm {
-        Alarm { heard: BTreeSet::new(), since: at, told_at: at, due: at, undone: None, slow: None, deadline: None }
+impl Alarms {
+    pub fn of(&self, job: JobId) -> Option<&Arc<Alarm>> {
+        self.open.get(&job)
     }
 
-    pub fn add(&mut self, event: Event, report: &Report) {
+    pub fn jobs(&self) -> impl Iterator<Item = JobId> {
+        self.open.keys().copied()
+    }
+
+    pub fn trouble(&self, job: JobId) -> Option<&JobTrouble> {
+        self.troubles.get(&job)
+    }
+
+    pub fn troubles(&self) -> &Troubles {
+        &self.troubles
+    }
+
+    /// The events of a job that were reported, and are not over.
+    pub fn told(&self, job: JobId) -> &[Event] {
+        self.troubles.get(&job).map_or(&[], |trouble| &trouble.told)
+    }
+
+    /// For a snapshot that is being read.
+    pub fn with_troubles(self, troubles: Troubles) -> Alarms {
+        Alarms { troubles, ..self }
+    }
+
+    /// Notes a problem. Returns those targets of the rule that must get a message.
+    pub fn raise(&mut self, at: UnixMs, event: Event, rule: &Rule, report: &Report) -> Vec<Box<str>> {
+        let job = report.run.job_id;
+        let is_new = !self.troubles.entry(job).or_default().begin(event, rule).is_empty();
+        let alarm = self.open_at(job, at);
+        let mut targets = Vec::new();
+        for target in &rule.to {
+            let is_new_to_target = alarm.heard.insert((event, target.clone()));
+            if is_new || is_new_to_target {
+                alarm.told_at = at;
+                targets.push(target.clone());
+            }
+        }
+        alarm.add(event, report);
+        targets
+    }
+
+    /// Notes a problem that an earlier level or ledger has reported, so that its reminders go on.
+    pub fn inherit(&mut self, at: UnixMs, event: Event, report: &Report, heard_by: &[Box<str>]) {
+        let alarm = self.open_at(report.run.job_id, at);
+        alarm.heard.extend(heard_by.iter().map(|target| (event, target.clone())));
+        alarm.add(event, report);
+    }
+
+    /// Notes a reminder. Returns the gravest problem that the rule asks for, and narrows the rule to the targets that get it.
+    pub fn remind(&mut self, job: JobId, at: UnixMs, rule: &mut Rule) -> Option<(Event, Report)> {
+        let alarm = Arc::make_mut(self.open.get_mut(&job)?);
+        alarm.told_at = at;
+        let mut problems = [&alarm.undone, &alarm.deadline, &alarm.slow].into_iter().flatten();
+        let (event, mut report) = problems.find(|(event, _)| rule.on.contains(event))?.clone();
+        report.detail.alarm_since = Some(alarm.since);
+
+        // The other targets have heard the cause from another job. But if an edit has replaced all targets, the new ones must hear it.
+        if rule.to.iter().any(|target| alarm.has_heard(event, target)) {
+            rule.to.retain(|target| alarm.has_heard(event, target));
+        }
+        alarm.heard.extend(rule.to.iter().map(|target| (event, target.clone())));
+        Some((event, report))
+    }
+
+    /// Lets each problem of a job be reported again. Its recovery is still reported.
+    pub fn tell_again(&mut self, job: JobId) {
+        self.troubles.entry(job).or_default().tell_again();
+    }
+
+    /// Lets the targets of a job hear one event again.
+    pub fn forget_heard(&mut self, job: JobId, event: Event) {
+        if let Some(alarm) = self.open.get_mut(&job) {
+            Arc::make_mut(alarm).heard.retain(|(heard, _)| *heard != event);
+        }
+    }
+
+    /// From now on, a success can end the alarm.
+    pub fn drop_deadline(&mut self, job: JobId) {
+        if let Some(alarm) = self.open.get_mut(&job) {
+            Arc::make_mut(alarm).deadline = None;
+        }
+    }
+
+    /// Ends the other problems of a job.
+    pub fn retain(&mut self, job: JobId, stays: impl Fn(&Event) -> bool) {
+        self.troubles.entry(job).or_default().told.retain(&stays);
+        if let Some(alarm) = self.open.get_mut(&job).map(Arc::make_mut) {
+            alarm.heard.retain(|(event, _)| stays(event));
+            alarm.undone.take_if(|(event, _)| !stays(event));
+            alarm.slow.take_if(|(event, _)| !stays(event));
+        }
+    }
+
+    /// Ends all problems of a job.
+    pub fn end(&mut self, job: JobId) {
+        // Looks first, because a write copies a part of the map.
+        if self.troubles.contains_key(&job) {
+            self.troubles.remove(&job);
+            self.open.remove(&job);
+        }
+    }
+
+    /// Only for the rules below level 7.
+    pub fn set_trouble(&mut self, job: JobId, trouble: JobTrouble) {
+        if trouble.is_over() {
+            self.troubles.remove(&job);
+        } else {
+            self.troubles.insert(job, trouble);
+        }
+    }
+
+    fn open_at(&mut self, job: JobId, at: UnixMs) -> &mut Alarm {
+        let new = || Alarm { heard: BTreeSet::new(), since: at, told_at: at, due: at, undone: None, slow: None, deadline: None };
+        Arc::make_mut(self.open.entry(job).or_insert_with(|| Arc::new(new())))
+    }
+}
+
+impl Alarm {
+    pub fn has_heard(&self, event: Event, target: &str) -> bool {
+        self.heard.contains(&(event, target.into()))
+    }
+
+    fn add(&mut self, event: Event, report: &Report) {
         if matches!(report.detail.remark, Some(Remark::Deadline(_))) {
             self.deadline = Some((event, report.clone()));
             return;
@@ -48,104 +184,5 @@ impl Alarm {
         if newest.as_ref().is_none_or(|(_, known)| rank(known) <= rank(report)) {
             *newest = Some((event, report.clone()));
         }
-    }
-
-    /// Ends the other problems.
-    pub fn retain(&mut self, stays: impl Fn(&Event) -> bool) {
-        self.heard.retain(|(event, _)| stays(event));
-        self.undone.take_if(|(event, _)| !stays(event));
-        self.slow.take_if(|(event, _)| !stays(event));
-    }
-}
-
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
-    pub run: Arc<Run>,
-    pub detail: Detail,
-    /// It ran without the other steps of its flow.
-    pub is_partial: bool,
-}
-
-/// The facts about a run in a message that the frozen format of messages lacks.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Detail {
-    pub verdict: Verdict,
-    pub parameters: Values,
-    pub key: Option<String>,
-    pub flow: Option<Membership>,
-    pub backfill: Option<RunId>,
-    /// The same, or the backfill whose work a repair does again.
-    pub found_by: Option<RunId>,
-    pub moved_from: Option<UnixMs>,
-    pub remark: Option<Remark>,
-    /// In a reminder: the start of the alarm.
-    pub alarm_since: Option<UnixMs>,
-}
-
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Remark {
-    /// In a recovery: the times that are still not done.
-    Left(Vec<Times>),
-    /// The alarm is from below level 7, or from a lost ledger, so its run is not known.
-    Inherited,
-    /// A later occurrence is done.
-    Overtaken,
-    /// A backfill has left this many times undone. It names the first ones.
-    Backfill { count: u64, times: Vec<UnixMs> },
-    /// The step gets no more runs, because a job of another folder was paused or deleted.
-    CutOff,
-    /// The message is about this deadline of `finish_by`.
-    Deadline(Box<Judged>),
-    /// The message is about all timers and deliveries of this root that have left the job's work undone. Its run is an example.
-    Timers(JobId, TimerCount),
-    /// All of them are done now.
-    TimersDone,
-    /// Somebody has given up this many.
-    TimersDismissed(u64),
-}
-
-/// Timers and deliveries that are not done. Webhooks get it as JSON.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct TimerCount {
-    pub count: u64,
-    /// Those that have ended since the last message.
-    pub new: u64,
-    /// The keys of the newest ones.
-    pub keys: Vec<String>,
-}
-
-impl Remark {
-    /// Whether the message opens no alarm, so that no recovery follows.
-    pub fn is_notice(&self) -> bool {
-        matches!(self, Remark::Overtaken | Remark::Backfill { .. })
-    }
-}
-
-impl Detail {
-    pub(crate) fn of(verdict: Verdict) -> Detail {
-        Detail {
-            verdict,
-            parameters: Values::new(),
-            key: None,
-            flow: None,
-            backfill: None,
-            found_by: None,
-            moved_from: None,
-            remark: None,
-            alarm_since: None,
-        }
-    }
-
-    /// The run of a message with all its fields.
-    pub fn complete(&self, run: Run) -> Run {
-        let Detail { parameters, key, flow, backfill, moved_from, .. } = self.clone();
-        Run { parameters, key, flow: flow.map(Box::new), backfill_id: backfill, moved_from, ..run }
-    }
-}
-
-impl Report {
-    pub fn with(mut self, remark: Remark) -> Report {
-        self.detail.remark = Some(remark);
-        self
     }
 }

@@ -2,9 +2,13 @@
 //!
 //! A deadline holds if one occurrence is done, and no later one has work left. So the newest result that is either decides.
 
+use std::sync::Arc;
+
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use chrono_flow_model::{Cause, Concern, OccurrenceResult, RunId, TimeOfDay, Times, UnixMs, Verdict};
+use crate::maps::read_map;
+use chrono_flow_model::{Cause, Concern, JobId, OccurrenceResult, RunId, TimeOfDay, Times, UnixMs, Verdict};
 
 /// A day keeps this many results that can decide it, and as many empty ones. An older one counts when a repair makes the newer ones idle.
 const KEPT_MAX: usize = 6;
@@ -82,6 +86,38 @@ pub struct Judged {
     pub is_met: bool,
     /// The job is overdue until this is work that is done.
     pub work: DueWork,
+}
+
+/// The jobs with `notify.finish_by`. A format of level 7.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct Watches(#[serde(deserialize_with = "read_map")] OrdMap<JobId, Arc<Watch>>);
+
+impl Watches {
+    pub fn of(&self, job: JobId) -> Option<&Watch> {
+        self.0.get(&job).map(|watch| &**watch)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (JobId, &Watch)> {
+        self.0.iter().map(|(job, watch)| (*job, &**watch))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn set(&mut self, job: JobId, watch: Watch) {
+        self.0.insert(job, Arc::new(watch));
+    }
+
+    pub(crate) fn change(&mut self, job: JobId, change: impl FnOnce(&mut Watch)) {
+        if let Some(watch) = self.0.get_mut(&job) {
+            change(Arc::make_mut(watch));
+        }
+    }
+
+    pub(crate) fn forget_job(&mut self, job: JobId) {
+        self.0.remove(&job);
+    }
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

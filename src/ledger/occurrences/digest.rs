@@ -1,4 +1,4 @@
-//! The timers and deliveries of one job that are not done, and what its targets have heard of them (PROTOCOL K7).
+//! The timers and deliveries that are not done, and what the targets of their jobs have heard of them (PROTOCOL K7).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::messages::read_map;
+use crate::maps::read_map;
 use chrono_flow_model::{Event, JobId, Rule, Run, RunId, Times, Undone, UnixMs, Verdict};
 
-use super::alarm::{Report, TimerCount};
+use super::report::{Remark, Report, TimerCount};
 
 /// A job lists this many. Those with the oldest due times are only counted.
 const LISTED_MAX: usize = 1_000;
@@ -22,6 +22,76 @@ const PAUSE_MS_MAX: i64 = 3_600_000;
 /// A due time and a key.
 pub(crate) type Name = (UnixMs, Arc<str>);
 
+/// A format of level 7.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Digests {
+    #[serde(deserialize_with = "read_map")]
+    by_job: OrdMap<JobId, Arc<Digest>>,
+    /// A new ledger has counted the timers in the history up to this job, due time and key.
+    recalled_up_to: Option<(JobId, UnixMs, String)>,
+}
+
+impl Digests {
+    pub fn of(&self, job: JobId) -> Option<&Digest> {
+        self.by_job.get(&job).map(|digest| &**digest)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (JobId, &Digest)> {
+        self.by_job.iter().map(|(job, digest)| (*job, &**digest))
+    }
+
+    pub fn recalled_up_to(&self) -> Option<&(JobId, UnixMs, String)> {
+        self.recalled_up_to.as_ref()
+    }
+
+    pub fn note_recalled(&mut self, up_to: (JobId, UnixMs, String)) {
+        self.recalled_up_to = Some(up_to);
+    }
+
+    /// Counts a timer of `root` as not done for the job of the report.
+    pub fn add(&mut self, root: JobId, name: Name, event: Event, report: Report) {
+        let job = report.run.job_id;
+        let digest = Arc::make_mut(self.by_job.entry(job).or_default());
+        digest.add(name, event, report);
+        if digest.root != job {
+            digest.root = root;
+        }
+    }
+
+    /// Takes out an occurrence. Only its earlier result shows whether it is among the unlisted ones.
+    pub fn remove(&mut self, job: JobId, name: &Name, was_undone: bool) {
+        if let Some(digest) = self.digest_mut(job) {
+            digest.remove(name, was_undone);
+        }
+    }
+
+    /// Notes a message, and adds its numbers to the report.
+    pub fn send(&mut self, rule: &Rule, at: UnixMs, mut report: Report) -> Report {
+        let Some(digest) = self.digest_mut(report.run.job_id) else { return report };
+        let count = digest.send(rule, at);
+        let is_reminder = count.new == 0;
+        report.detail.alarm_since = if is_reminder { digest.sent.as_ref().map(|sent| sent.since) } else { None };
+        report.with(Remark::Timers(digest.root, count))
+    }
+
+    /// Lets a target hear the digest of a job again.
+    pub fn forget_target(&mut self, job: JobId, target: &str) {
+        if let Some(sent) = self.digest_mut(job).and_then(|digest| digest.sent.as_mut()) {
+            sent.to.retain(|name| **name != *target);
+        }
+    }
+
+    /// Forgets the digest of a job. Returns its messages, if there were any.
+    pub fn end(&mut self, job: JobId) -> Option<Sent> {
+        self.by_job.remove(&job)?.sent.clone()
+    }
+
+    fn digest_mut(&mut self, job: JobId) -> Option<&mut Digest> {
+        self.by_job.get_mut(&job).map(Arc::make_mut)
+    }
+}
+
+/// Those of one job.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Digest {
     #[serde(deserialize_with = "read_map")]
@@ -78,8 +148,7 @@ impl Digest {
         self.examples.values().next().map(|report| &**report)
     }
 
-    /// Takes out an occurrence. Only its earlier result shows whether it is among the unlisted ones.
-    pub fn remove(&mut self, name: &Name, was_undone: bool) {
+    fn remove(&mut self, name: &Name, was_undone: bool) {
         if self.listed.remove(name).is_none()
             && let Some(unlisted) = self.unlisted.as_mut().filter(|it| was_undone && it.times.contains(name.0))
         {
@@ -88,7 +157,7 @@ impl Digest {
         }
     }
 
-    pub fn add(&mut self, name: Name, event: Event, report: Report) {
+    fn add(&mut self, name: Name, event: Event, report: Report) {
         self.listed.insert(name, (report.run.id, report.detail.verdict));
         self.examples.insert(event, Arc::new(report));
         self.new = self.new.saturating_add(1);
@@ -115,7 +184,7 @@ impl Digest {
     }
 
     /// Notes a message, and returns its numbers.
-    pub fn send(&mut self, rule: &Rule, at: UnixMs) -> TimerCount {
+    fn send(&mut self, rule: &Rule, at: UnixMs) -> TimerCount {
         let since = self.sent.as_ref().map_or(at, |sent| sent.since);
         self.sent = Some(Sent { since, at, to: rule.to.clone(), folder: rule.folder.clone() });
         let keys = self.listed.keys().rev().take(NAMED_MAX).map(|(_, key)| key.to_string()).collect();

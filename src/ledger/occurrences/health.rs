@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::messages::read_map;
+use crate::maps::read_map;
 use chrono_flow_model::{JobHealth, JobId, Undone, UnixMs};
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -19,9 +19,9 @@ pub struct Healths {
     #[serde(deserialize_with = "read_map")]
     doubted: OrdMap<JobId, ()>,
     /// The history may have troubles that this ledger has not seen.
-    pub(crate) is_recalling: bool,
-    /// The first watermark, if a lost ledger may have told those troubles. Ends when this one has taken in the open work of that one.
-    pub(crate) heir_after: Option<UnixMs>,
+    is_recalling: bool,
+    /// The first watermark of a ledger that replaces a lost one, until it has judged the work that was open there.
+    replacing_since: Option<UnixMs>,
 }
 
 impl Healths {
@@ -38,15 +38,30 @@ impl Healths {
         self.is_recalling
     }
 
-    pub fn is_heir(&self) -> bool {
-        self.heir_after.is_some()
+    /// Whether this ledger replaces a lost one, and has not yet judged the work that was open there.
+    pub fn is_replacing_ledger(&self) -> bool {
+        self.replacing_since.is_some()
     }
 
-    pub fn heir_after(&self) -> Option<UnixMs> {
-        self.heir_after
+    /// The first watermark of such a ledger.
+    pub fn replacing_since(&self) -> Option<UnixMs> {
+        self.replacing_since
     }
 
-    /// Whether this is the newest time that is done. Only an heir is sure to know.
+    pub(crate) fn set_recalling(&mut self, is_recalling: bool) {
+        self.is_recalling = is_recalling;
+    }
+
+    pub(crate) fn set_replacing_since(&mut self, watermark: Option<UnixMs>) {
+        self.replacing_since = watermark;
+    }
+
+    /// Whether a due time of a job is among those that its present trouble has left undone.
+    pub(crate) fn is_undone(&self, job: JobId, due: UnixMs) -> bool {
+        self.of(job).is_some_and(|health| health.left().any(|times| times.contains(due)))
+    }
+
+    /// Whether this is the newest time that is done. Only a ledger that is replacing a lost one is sure to know.
     pub(crate) fn is_newest_done(&self, job: JobId, due: UnixMs) -> bool {
         self.ahead.get(&job) == Some(&due)
     }
@@ -101,16 +116,20 @@ impl Healths {
         if health.newest().is_some() { None } else { self.jobs.remove(&job) }
     }
 
-    /// Remembers a success while older work of its job is open. Returns whether one is remembered.
-    pub(crate) fn keep_order(&mut self, job: JobId, done: Option<UnixMs>, oldest_open: Option<UnixMs>) -> bool {
-        if let Some(done) = done.filter(|done| self.is_ahead(job, *done, oldest_open)) {
+    /// Remembers a success while older work of its job is open. If that work fails, the job is not in trouble.
+    pub(crate) fn remember_success(&mut self, job: JobId, done: UnixMs, oldest_open: Option<UnixMs>) {
+        if self.is_ahead(job, done, oldest_open) {
             let newest = self.ahead.entry(job).or_insert(done);
             *newest = done.max(*newest);
         }
+    }
+
+    pub(crate) fn remembers_success(&self, job: JobId) -> bool {
         self.ahead.contains_key(&job)
     }
 
-    pub(crate) fn forget_order(&mut self, job: JobId, oldest_open: Option<UnixMs>) {
+    /// Forgets that success, unless it is still needed.
+    pub(crate) fn forget_success(&mut self, job: JobId, oldest_open: Option<UnixMs>) {
         if self.ahead.get(&job).is_some_and(|done| !self.is_ahead(job, *done, oldest_open)) {
             self.ahead.remove(&job);
         }
@@ -118,7 +137,7 @@ impl Healths {
 
     /// An answer from the history lacks the successes since it was read, so they are kept until it has come.
     fn is_ahead(&self, job: JobId, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
-        self.is_recalling || self.is_heir() || self.doubted.contains_key(&job) || oldest_open.is_some_and(|open| open < done)
+        self.is_recalling || self.is_replacing_ledger() || self.doubted.contains_key(&job) || oldest_open.is_some_and(|open| open < done)
     }
 
     /// Takes over a trouble from the past, unless a later success has ended it. Returns whether it is new to the ledger.

@@ -3,7 +3,7 @@
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::messages::read_map;
+use crate::maps::read_map;
 use chrono_flow_model::{JobId, RunId, Times, UnixMs, Verdict};
 
 /// A needed job keeps this many results, so that runs go on while the database is away.
@@ -77,6 +77,10 @@ impl Needed {
         if !self.awaited.is_empty() {
             self.awaited.remove(&run);
         }
+    }
+
+    pub(crate) fn runs(&self) -> impl Iterator<Item = RunId> {
+        self.awaited.keys().copied()
     }
 
     pub(crate) fn forget_job(&mut self, job: JobId) {

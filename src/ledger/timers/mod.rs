@@ -1,12 +1,13 @@
 //! The timers and deliveries that the ledger has accepted, until their work has ended (PROTOCOL M). `apply::timers` has their rules.
 //!
-//! - `queue`: those of one job, packed into `chunks`.
+//! - This file reads them, and `changes` changes them. `queue`: those of one job, packed into `chunks`.
 //! - `memory` recognizes repetitions. `unrecorded` has the changes that wait for the database.
 //!
 //! Invariants:
 //! - A key has at most one timer. A released timer has exactly one open run or flow in `heads`.
 //! - A job has a queue only while it has timers, or remembered ones.
 
+mod changes;
 mod chunks;
 mod memory;
 mod queue;
@@ -18,33 +19,27 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::maps::Tree;
-use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::{JobId, RunId, Timer, UnixMs};
 
-pub(crate) use chunks::Place;
-pub(crate) use memory::{Mark, Trace};
-use memory::{Memory, Requests};
-pub(crate) use queue::place_of;
-use queue::{Queue, Usage, unpack};
+use chunks::Place;
+use memory::{Mark, Memory, Requests, Trace};
+use queue::{Queue, Usage, place_of, unpack};
 pub use unrecorded::{TimerNews, UnrecordedTimers};
-
-/// One command forgets at most this many requests, and as many ended timers.
-const FORGOTTEN_MAX: usize = 20_000;
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct TimerState {
     queues: Tree<JobId, Arc<Queue>>,
-    pub(crate) last_number: u64,
+    last_number: u64,
     /// The released timers, by their flow. Without one, by their current attempt.
-    pub(crate) heads: Tree<RunId, (JobId, Place)>,
+    heads: Tree<RunId, (JobId, Place)>,
     /// The open steps that no further timer or manual run may pass (PROTOCOL I4).
-    pub(crate) passed_steps: Tree<RunId, ()>,
-    pub(crate) memory: Memory,
-    pub(crate) requests: Requests,
-    pub(crate) unrecorded: UnrecordedTimers,
-    pub(crate) unsettled_up_to: Option<u64>,
+    passed_steps: Tree<RunId, ()>,
+    memory: Memory,
+    requests: Requests,
+    unrecorded: UnrecordedTimers,
+    unsettled_up_to: Option<u64>,
     #[serde(skip)]
-    pub(crate) usage: Usage,
+    usage: Usage,
     #[serde(skip)]
     folders: OrdMap<Box<str>, Usage>,
 }
@@ -155,107 +150,62 @@ impl TimerState {
         self.memory.by_expiry.first().map(|((until, _), _)| *until).into_iter().chain(self.requests.next_expiry()).min()
     }
 
+    /// The number of timers and deliveries in and below a folder.
+    pub fn len_in(&self, folder: &str) -> u64 {
+        self.usage_in(folder).len
+    }
+
     // ---- for `apply`
 
-    pub(crate) fn queue(&self, job: JobId) -> Option<&Queue> {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.usage.bytes
+    }
+
+    /// Whether this flow, or this run without a flow, is the work of a released timer.
+    pub(crate) fn has_head(&self, id: RunId) -> bool {
+        self.heads.contains_key(&id)
+    }
+
+    pub(crate) fn was_passed(&self, step: RunId) -> bool {
+        self.passed_steps.contains_key(&step)
+    }
+
+    /// All runs and flows that this part has a fact about.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = RunId> {
+        self.heads.keys().chain(self.passed_steps.keys()).copied()
+    }
+
+    pub(crate) fn has_newer(&self, job: JobId, number: u64) -> bool {
+        self.queue(job).is_some_and(|queue| queue.last_number > number)
+    }
+
+    /// Whether a job takes no timers for a moment (PROTOCOL M7).
+    pub(crate) fn is_closed(&self, job: JobId, watermark: UnixMs) -> bool {
+        self.queue(job).is_some_and(|queue| Some(watermark) < queue.closed_until)
+    }
+
+    pub(crate) fn has_ended_key(&self, job: JobId, key: &str) -> bool {
+        self.memory.has_key(job, key)
+    }
+
+    /// If a timer with the same key and time has ended: whether it also had the same parameters.
+    pub(crate) fn repeats_ended(&self, timer: &Timer) -> Option<bool> {
+        Some(self.memory.of_timer(timer.job, &timer.key, timer.at)? == Trace::of_timer(timer.job, &timer.parameters))
+    }
+
+    pub(crate) fn requests(&self) -> &Requests {
+        &self.requests
+    }
+
+    fn queue(&self, job: JobId) -> Option<&Queue> {
         self.queues.get(&job).map(|queue| &**queue)
     }
 
-    pub(crate) fn at(&self, job: JobId, place: Place) -> Option<Timer> {
+    fn at(&self, job: JobId, place: Place) -> Option<Timer> {
         self.queue(job)?.at(job, place)
     }
 
     pub(crate) fn usage_in(&self, folder: &str) -> Usage {
         self.folders.get(folder).copied().unwrap_or_default()
-    }
-
-    /// Adds a timer of the job with this name.
-    pub(crate) fn insert(&mut self, name: &str, timer: &Timer) {
-        if !self.queues.contains_key(&timer.job) {
-            let mut queue = Queue::default();
-            queue.name = name.into();
-            self.queues.insert(timer.job, Arc::new(queue));
-        }
-        self.last_number = self.last_number.max(timer.number);
-        self.change(timer.job, |queue| queue.insert(timer));
-    }
-
-    /// Changes the queue of a job, if it has one, and keeps the sums right.
-    pub(crate) fn change<T>(&mut self, job: JobId, change: impl FnOnce(&mut Queue) -> T) -> Option<T> {
-        let queue = Arc::make_mut(self.queues.get_mut(&job)?);
-        let before = queue.usage();
-        let result = change(queue);
-        let after = queue.usage();
-        recount(&mut self.usage, &mut self.folders, &queue.name, before, after);
-        if after == Usage::default() {
-            self.queues.remove(&job);
-        }
-        Some(result)
-    }
-
-    /// Moves the timers of a job to the folders of its new name. Without a name, it drops them.
-    pub(crate) fn rename(&mut self, job: JobId, name: Option<&str>) {
-        let Some(mut queue) = self.queues.remove(&job) else { return };
-        recount(&mut self.usage, &mut self.folders, &queue.name, queue.usage(), Usage::default());
-        if let Some(name) = name {
-            recount(&mut self.usage, &mut self.folders, name, Usage::default(), queue.usage());
-            Arc::make_mut(&mut queue).name = name.into();
-            self.queues.insert(job, queue);
-        }
-    }
-
-    /// Call it while the job still has the timer, so that its folders count the memory.
-    pub(crate) fn remember(&mut self, job: JobId, mark: Mark, trace: Trace, until: UnixMs) {
-        if self.memory.traces.insert(mark, trace).is_none() {
-            self.memory.by_expiry.insert((until, mark), job);
-            self.change(job, |queue| queue.remembered = queue.remembered.saturating_add(1));
-        }
-    }
-
-    pub(crate) fn forget(&mut self, before: UnixMs) {
-        let expired = self.memory.by_expiry.iter().take_while(|((until, _), _)| *until <= before).take(FORGOTTEN_MAX);
-        for ((until, mark), job) in Vec::from_iter(expired.copied()) {
-            self.memory.by_expiry.remove(&(until, mark));
-            self.memory.traces.remove(&mark);
-            self.change(job, |queue| queue.remembered = queue.remembered.saturating_sub(1));
-        }
-        for _ in 0..FORGOTTEN_MAX {
-            if !self.requests.forget_oldest(before) {
-                break;
-            }
-        }
-    }
-
-    /// The work of a timer goes on as a retry, or as a flow.
-    pub(crate) fn hand_on(&mut self, from: RunId, to: RunId) {
-        if let Some(head) = self.heads.get(&from).copied() {
-            self.heads.remove(&from);
-            self.heads.insert(to, head);
-        }
-    }
-
-    /// Builds the indexes after a snapshot was read.
-    pub(crate) fn index(&mut self) {
-        for job in Vec::from_iter(self.queues.keys().copied()) {
-            let Some(queue) = self.queues.get_mut(&job).map(Arc::make_mut) else { continue };
-            queue.index();
-            recount(&mut self.usage, &mut self.folders, &queue.name, Usage::default(), queue.usage());
-        }
-    }
-}
-
-fn recount(total: &mut Usage, folders: &mut OrdMap<Box<str>, Usage>, job: &str, before: Usage, after: Usage) {
-    // A snapshot can contain any number.
-    let changed = |sum: Usage| Usage {
-        len: sum.len.wrapping_add(after.len).wrapping_sub(before.len),
-        bytes: sum.bytes.wrapping_add(after.bytes).wrapping_sub(before.bytes),
-    };
-    *total = changed(*total);
-    for folder in folders_of(job).filter(|_| before != after) {
-        match folders.get_mut(folder) {
-            Some(sum) if changed(*sum) != Usage::default() => *sum = changed(*sum),
-            Some(_) => drop(folders.remove(folder)),
-            None => drop(folders.insert(folder.into(), after)),
-        }
     }
 }

@@ -17,7 +17,7 @@ const KEY_PREFIX: &str = "whsec_";
 /// The placeholder for a secret. If it is sent back, the existing secret stays.
 pub const HIDDEN: &str = "***";
 /// The level of the cluster from which targets can be limited to folders.
-pub const LIMITS_LEVEL: u32 = 4;
+pub const LIMITS_LEVEL: u32 = crate::level::FOLDERS_OF_TARGETS;
 
 /// The kind of the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema, VariantArray)]

@@ -29,7 +29,7 @@ const WORK_PER_ENTRY_MAX: usize = 500;
 /// The leader calls this again and again. It does nothing if the search is over, or can't begin yet.
 pub async fn supply(inner: &EngineState) -> anyhow::Result<()> {
     let ledger = inner.shared.current();
-    let Some(first_watermark) = ledger.health().heir_after() else { return Ok(()) };
+    let Some(first_watermark) = ledger.health().replacing_since() else { return Ok(()) };
     let Ok(now) = inner.good_now() else { return Ok(()) };
     if workers_may_still_report(inner, first_watermark, now) || is_still_recovering(&ledger) {
         return Ok(());

@@ -14,7 +14,7 @@ const TIMERS_AT_ONCE: u32 = 100;
 /// Hands in those that were due up to `until`. The new ledger sees the ends of later ones itself. Each command notes how far the
 /// search has come, so a new leader goes on from there.
 pub(super) async fn recall(inner: &EngineState, until: UnixMs) -> anyhow::Result<()> {
-    let mut after = inner.shared.current().recalled_timer().unwrap_or(TimerName::before(JobId(0), UnixMs::MIN));
+    let mut after = inner.shared.current().earlier_ledger().recalled_timer().unwrap_or(TimerName::before(JobId(0), UnixMs::MIN));
     loop {
         let mut reader = Reader::strict(inner);
         let mut page = inner.store.unsuccessful_timers(&after, TIMERS_AT_ONCE).await?;
@@ -44,7 +44,7 @@ fn undone_steps(ledger: &Ledger, family: &Family, page: &[TimerName]) -> Vec<Pas
     for occurrence in &family.occurrences {
         // A worker has brought this run from the lost ledger, but without its key. It counts as unknown until it ends, because its
         // end finds the key only among the undone timers.
-        let verdict = if ledger.is_adopted(occurrence.run_id) { Verdict::NO_RECORD } else { occurrence.verdict() };
+        let verdict = if ledger.earlier_ledger().is_adopted(occurrence.run_id) { Verdict::NO_RECORD } else { occurrence.verdict() };
         if verdict.leaves_timer_undone() {
             undone.push(PastTimer { root: root.job_id, key: first.key.clone(), run: row_to_tell(family, occurrence), verdict });
         }

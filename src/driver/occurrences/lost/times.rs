@@ -46,7 +46,7 @@ async fn open_at_backup(reader: &Reader<'_>) -> Result<Times, EngineError> {
     let filter = RunFilter { states: vec![RunState::Skipped], until: Some(backup_at + 1), ..RunFilter::default() };
     let skipped = reader.inner.store.runs(&filter, None, SKIPPED_MAX).await?;
     let open = skipped.iter().filter(|run| run.reason == Some(Reason::Unknown) && run.finished_at == Some(backup_at));
-    Ok(open.map(|run| (reader.ledger.root_of(run.job_id), run.scheduled_at)).collect())
+    Ok(open.map(|run| (reader.ledger.graph().root_of(run.job_id), run.scheduled_at)).collect())
 }
 
 /// The flows that lack the rows of some steps: `extract` is on record, and the ledger was lost before `load` ended.
@@ -77,7 +77,7 @@ fn newest_troubles(ledger: &Ledger) -> Times {
     let mut times = Times::new();
     for (job, health) in ledger.health().iter() {
         for undone in health.newest_failure().into_iter().chain(health.newest()) {
-            times.insert((ledger.root_of(job), undone.times.last));
+            times.insert((ledger.graph().root_of(job), undone.times.last));
         }
     }
     times

@@ -35,7 +35,7 @@ pub(super) async fn find(reader: &mut Reader<'_>, times: &[(JobId, UnixMs)]) -> 
         }
     }
     // A root comes before its steps. A target that they share then hears of the root, and not of each step.
-    work.sort_by_key(|lost| (lost.run.scheduled_at, reader.ledger.is_step(lost.run.job_id)));
+    work.sort_by_key(|lost| (lost.run.scheduled_at, reader.ledger.graph().is_step(lost.run.job_id)));
     Ok(work)
 }
 
@@ -52,7 +52,7 @@ fn untold_in<'a>(ledger: &Ledger, family: &'a Family) -> Vec<&'a Occurrence> {
             OccurrenceResult::Unknown => true,
             OccurrenceResult::Failed => has_lost_retry || message_may_have_waited(ledger, family, occurrence),
             // The steps of a missed root only share its fate, so the root speaks for them.
-            OccurrenceResult::Missed if ledger.is_step(occurrence.job_id) => false,
+            OccurrenceResult::Missed if ledger.graph().is_step(occurrence.job_id) => false,
             OccurrenceResult::Missed => message_may_have_waited(ledger, family, occurrence),
             OccurrenceResult::Open | OccurrenceResult::Done | OccurrenceResult::Incomplete | OccurrenceResult::Excused => false,
         };

@@ -8,11 +8,12 @@ use serde::Serialize;
 use crate::requests::audit::BACKUP;
 use crate::state::peers::keys;
 use crate::state::shared::{EngineHandle, EngineState};
+use chrono_flow_engine::query::recorded;
 use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX};
-use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_interface::{BackupStart, ClockApi, EngineError, Requester};
 use chrono_flow_ledger::{About, Lane, Ledger};
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::level::RECORDED_SETTINGS;
 use chrono_flow_model::settings::{OPEN_BACKFILLS, OPEN_ROWS, OPEN_RUNS, Server, Setting, UNTOLD_SINCE};
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 use chrono_flow_store::{Step, TimerBatch, TimersWritten};
@@ -33,7 +34,7 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
         return Err(EngineError::NoLeader("there is no leader, or it is still reading the database".into()));
     }
     let (now, ledger) = (engine.checked_now().await?, inner.shared.ledger());
-    if ledger.level() < RECORDED_LEVEL {
+    if ledger.level() < RECORDED_SETTINGS {
         return Err(EngineError::Conflict("a backup needs this version on all controllers. Upgrade and start all of them".into()));
     }
     // Each fire up to the watermark has a row or an open run. On hold, the later ones have neither.
@@ -61,7 +62,7 @@ async fn note_untold(inner: &EngineState, ledger: &Ledger) -> Result<(), EngineE
         _ => None,
     });
     let noted = ledger.value(UNTOLD_SINCE, "");
-    let inherited = noted.filter(|_| ledger.health().is_heir());
+    let inherited = noted.filter(|_| ledger.health().is_replacing_ledger());
     let since = runs.flatten().filter_map(|(run, _)| run.finished_at).chain(inherited).min();
     if since != noted {
         inner.keep(vec![inner.put(UNTOLD_SINCE, "", since.as_ref(), &Requester::default())?]).await?;

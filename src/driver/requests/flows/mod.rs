@@ -84,7 +84,7 @@ impl FlowsApi for EngineHandle {
 
     async fn failed_flows(&self, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
         let ledger = self.inner.shared.ledger();
-        if ledger.kept_flows().nth(FEW_FLOWS).is_none() {
+        if ledger.occurrences().kept_flows().nth(FEW_FLOWS).is_none() {
             return flow::failed_since(&ledger, since);
         }
         self.inner.look_aside(ledger, move |ledger| flow::failed_since(ledger, since)).await
@@ -136,7 +136,7 @@ impl FlowsApi for EngineHandle {
         let ledger = self.inner.shared.ledger();
         if lock.is_some()
             && ledger.lock(&name).is_none()
-            && !ledger.has_room_for(&name, LOCKS_MAX, ledger.settings_of(LOCK.name).map(|(name, _)| name))
+            && !ledger.policies().has_room_for(&name, LOCKS_MAX, ledger.settings_of(LOCK.name).map(|(name, _)| name))
         {
             return Err(EngineError::Conflict(format!(
                 "there are already {LOCKS_MAX} locks, and this folder has no reserve left. Delete some"

@@ -55,8 +55,8 @@ impl OccurrencesApi for EngineHandle {
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
         let ledger = self.inner.shared.current();
         match job {
-            Some(job) => ledger.whole_health(job).map(|health| (job, health)).into_iter().collect(),
-            None => ledger.jobs_in_trouble().collect(),
+            Some(job) => ledger.occurrences().whole_health(job).map(|health| (job, health)).into_iter().collect(),
+            None => ledger.occurrences().jobs_in_trouble().collect(),
         }
     }
 

@@ -18,7 +18,7 @@ pub(super) async fn steps(inner: &EngineState, root: JobId, due: UnixMs) -> Resu
     if reader.newest_done(root, Some(due)).await?.is_some() {
         overtaken.push(root);
         // The success of a root covers all its steps. But a manual flow can begin at a step, whose success covers only itself.
-        if !reader.ledger.is_step(root) {
+        if !reader.ledger.graph().is_step(root) {
             return Ok(overtaken);
         }
     }

@@ -46,7 +46,7 @@ pub(super) async fn plan(
     }
     let row = family.run(run).ok_or(EngineError::NoSuchRun)?;
     let root = family.occurrences.first().ok_or(EngineError::NoSuchRun)?;
-    if reader.ledger.has_repaired(&request) {
+    if reader.ledger.occurrences().has_repaired(&request) {
         return Ok(plan_of_repeated_request(&family, root, run, request));
     }
     let overtaken = match root.key {
@@ -118,7 +118,7 @@ fn plan_of_repeated_request(family: &Family, root: &Occurrence, run: RunId, requ
 /// Refuses what `apply` would refuse at this moment, such as a repeat that `overlap` forbids. So a preview shows that too.
 fn check_obstacles(reader: &Reader<'_>, plan: &RepairPlan) -> Result<(), EngineError> {
     let Some(repair) = &plan.command else { return Ok(()) };
-    match reader.ledger.obstacle_to(repair) {
+    match reader.ledger.occurrences().obstacle_to(repair) {
         Some(unfit) => Err(refusal(&reader.ledger, unfit, &Subject::default()).into()),
         None => Ok(()),
     }

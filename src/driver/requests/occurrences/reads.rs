@@ -30,7 +30,7 @@ pub(super) async fn occurrences_with(inner: &EngineState, run: RunId) -> Result<
 /// The roots and due times of the flows that the ledger knows as undone, newest first. Timers have their own list (PROTOCOL K7).
 pub(super) fn unfinished_flows(ledger: &Ledger) -> Vec<(JobId, UnixMs)> {
     let mut times = Vec::new();
-    for flow in ledger.resumable_flows() {
+    for flow in ledger.flows().resumable().map(|(_, _, flow)| flow) {
         let has_later_steps = flow.members.len() > 1;
         if has_later_steps && flow.key().is_none() && flow.state() == RunState::Failed {
             times.push((flow.job(), flow.scheduled_at));

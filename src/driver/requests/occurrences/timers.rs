@@ -76,7 +76,7 @@ pub(super) async fn repeat(
     let inner = &engine.inner;
     let now = engine.request_time().await?;
     let ledger = current_ledger(inner, job).await?;
-    let counted = ledger.undone_timers(job).map(|it| it.times);
+    let counted = ledger.occurrences().undone_timers(job).map(|it| it.times);
     let takes_unknown = asked.unknown;
     let mut cursor = Cursor::of(asked, counted.map(|it| it.first), counted.map_or(now, |it| it.last.max(now)))?;
     let room = OPEN_MAX.saturating_sub(ledger.open_flows().filter(|(_, flow)| flow.job() == job && flow.resumes > 0).count());
@@ -111,7 +111,7 @@ pub(super) async fn repeat(
             inner.propose_all(commands.into_iter().chain(audit).collect()).await?;
         }
         for (own, repair) in planned {
-            if repair.as_ref().is_ok_and(|repair| inner.shared.current().has_repaired(&repair.request)) {
+            if repair.as_ref().is_ok_and(|repair| inner.shared.current().occurrences().has_repaired(&repair.request)) {
                 answer.repeated += 1;
             } else {
                 let cause = repair.err().map_or("another repair was first, or the job has changed".to_owned(), |error| error.cause);
@@ -131,7 +131,7 @@ fn has_lost_work(family: &Family) -> bool {
 pub(super) async fn dismiss(engine: &EngineHandle, job: JobId, requester: &Requester) -> Result<(), EngineError> {
     let inner = &engine.inner;
     let at = engine.request_time().await?;
-    let Some(undone) = current_ledger(inner, job).await?.undone_timers(job) else { return Ok(()) };
+    let Some(undone) = current_ledger(inner, job).await?.occurrences().undone_timers(job) else { return Ok(()) };
     let command = Command::Occurrence(OccurrenceCommand::DismissTimers { at, request: inner.request(requester), job });
     inner.ask(command, audit(inner, requester, "dismiss_timers", job, undone.times.count), Subject::default()).await
 }
@@ -145,7 +145,7 @@ async fn current_ledger(inner: &EngineState, job: JobId) -> Result<Ledger, Engin
         Err(EngineError::NoSuchJob)
     } else if ledger.on_hold_since().is_some() {
         Err(EngineError::Conflict(ON_HOLD.into()))
-    } else if ledger.health().is_heir() {
+    } else if ledger.health().is_replacing_ledger() {
         Err(EngineError::Unavailable("the new ledger is still reading the history".into()))
     } else {
         Ok(ledger)
@@ -183,7 +183,7 @@ async fn next_undone(
 
     let rest = found.last().filter(|_| found.len() == limit).map(|last| Cursor { after: last.clone(), ..left });
     let mut timers = Vec::from_iter(found.into_iter().map(|(due, key)| TimerName { job: root, due, key }));
-    timers.retain(|timer| left.has_dismissed || reader.ledger.may_count_timer(timer));
+    timers.retain(|timer| left.has_dismissed || reader.ledger.occurrences().may_count_timer(timer));
     let mut families = reader.families_of(timers).await?;
     families.retain(|family| family.of(root).is_some_and(|it| it.verdict().leaves_timer_undone()));
     families.sort_by_key(|family| family.of(root).map(|it| (it.due_at, it.started_at.or(it.finished_at))));
@@ -212,7 +212,7 @@ async fn plan(
     let mut repair = plan.command.filter(|_| are_of_today(&plan.selected)).ok_or_else(step_left)?;
     given_values::check(reader.inner, ledger, &repair, &family.runs).await?;
     old_defaults.extend(old_defaults::keep(reader.inner, ledger, &mut repair, family).await?.old_defaults);
-    ledger.obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
+    ledger.occurrences().obstacle_to(&repair).map_or(Ok(repair), |unfit| Err(refusal(ledger, unfit, &Subject::default()).into()))
 }
 
 /// Steps and parts that are done don't run again, unless a final step or a roll-back may have undone their work.

@@ -84,7 +84,7 @@ impl EngineState {
         let known = {
             let ledger = self.shared.current();
             let repeated = ledger.timers().delivered(&ids).map(|_| Ok(TimerEdited::Repeated));
-            repeated.or_else(|| ledger.timer_limit(job).map(|limit| refusals::worded(&ledger, job, limit)))
+            repeated.or_else(|| ledger.timer_rules().timer_limit(job).map(|limit| refusals::worded(&ledger, job, limit)))
         };
         let edit = TimerEdit::Deliver { key: key.to_owned(), ids: ids.clone(), parameters };
         let result = match known {

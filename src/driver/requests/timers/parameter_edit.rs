@@ -29,7 +29,7 @@ impl ParameterEdit {
             JobChange::Create(_) | JobChange::Delete { .. } | JobChange::ForceDelete { .. } => return None,
         };
         let has_parameters = old.may_have_parameters() || !spec.parameters.is_empty();
-        let is_step = ledger.is_step(old.head().id) || !spec.after.is_empty();
+        let is_step = ledger.graph().is_step(old.head().id) || !spec.after.is_empty();
         let old = (ledger.level() >= TIMERS && (has_parameters || is_step)).then(|| old.unpack())?;
         let is_same =
             old.spec.parameters == spec.parameters && old.spec.parameter_rules == spec.parameter_rules && old.spec.after == spec.after;
@@ -38,7 +38,7 @@ impl ParameterEdit {
 
     /// The jobs whose timers run this one, before or after the edit.
     fn starters(&self, ledger: &Ledger) -> Vec<JobId> {
-        ledger.with_ancestors(parents_in(ledger, &self.spec).into_iter().chain([self.job]))
+        ledger.graph().with_ancestors(parents_in(ledger, &self.spec).into_iter().chain([self.job]))
     }
 
     /// Checks the timers of a job that are newer than this number. Those that are invalid already don't count.

@@ -69,7 +69,7 @@ pub fn worded(ledger: &Ledger, job: JobId, result: TimerResult) -> Result<TimerE
             Err(EngineError::Forbidden("somebody else has set the timer with this key. A runner can change only its own".into()))
         }
         TimerResult::FolderFull => {
-            let cause = match ledger.folder_full_of_timers(job) {
+            let cause = match ledger.timer_rules().folder_full_of_timers(job) {
                 Some((folder, max)) => format!("the folder `{folder}` has reached its `timers_max` of {max}"),
                 None => "a folder of the job had reached its `timers_max`".to_owned(),
             };

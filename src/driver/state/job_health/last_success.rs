@@ -54,7 +54,7 @@ impl LastSuccesses {
         let has_edges = ledger.children_of(run.job_id).next().is_some() || ledger.parents_of(run.job_id).next().is_some();
         if has_edges || run.flow.is_some() || run.is_backfill() {
             self.doubt(run.job_id);
-            self.doubt(ledger.root_of(run.job_id));
+            self.doubt(ledger.graph().root_of(run.job_id));
         } else if run.state == RunState::Succeeded
             && let Some(finished_at) = run.finished_at
         {

@@ -90,7 +90,7 @@ fn each_missed_day_is_told_once_and_no_weekend_ends_the_alarm() {
     let mut days = Days::from(DAY);
     let job = days.add(json!({"name": "f/a", "schedule": "0 2 * * MON-FRI"}), BAD);
     days.add(json!({"name": "other", "schedule": "0 2 * * *"}), GOOD);
-    assert_eq!(days.world.ledger.watches().count(), 1);
+    assert_eq!(days.world.ledger.watches().iter().count(), 1);
     days.hears_by(5, &[]);
     days.shows(job, Pending);
     days.hears_by(6, &["overdue f/a"]);
@@ -204,7 +204,7 @@ fn a_new_job_or_time_raises_no_false_alarm_and_ends_no_true_one() {
     days.hears_by(35, &[]);
     days.shows(poll, Overdue);
     days.set_folder(Value::Null, Value::Null);
-    assert_eq!(days.world.ledger.watches().count(), 0);
+    assert_eq!(days.world.ledger.watches().iter().count(), 0);
 }
 
 #[test]

@@ -312,7 +312,7 @@ fn commands_of_level_7(ledger: &Ledger, at: UnixMs) -> Vec<Command> {
     let values = BTreeMap::from([("A".to_owned(), "b".to_owned())]);
     let repair = |ago: i64, action| {
         let flow = RunId::at(at - ago, 7);
-        let steps = Group::new(at - ago, ledger.new_steps(job, true));
+        let steps = Group::new(at - ago, ledger.graph().new_steps(job, true));
         let past = PastFlow {
             undone: [JobId(1)].into(),
             worker: Some(chrono_flow_model::WorkerId("w".into())),

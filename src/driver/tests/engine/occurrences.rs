@@ -355,7 +355,7 @@ fn a_flow_that_the_ledger_has_lost_is_a_broken_invariant() {
     let run = ledger.open_runs_of(root).next().unwrap();
     let closing = Closing { run: run.id, epoch: run.epoch, outcome: Outcome::unstarted(RunState::Succeeded, None, world.now) };
     ledger.apply(ledger.applied() + 1, vec![Command::Close { at: world.now, runs: vec![closing] }], &mut Vec::new());
-    assert_eq!(ledger.broken_invariant(), Some((world.now, "a flow or a fan-out is missing")));
+    assert_eq!(ledger.occurrences().broken_invariant(), Some((world.now, "a flow or a fan-out is missing")));
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn older_failures_that_end_together_after_a_success_open_no_alarm() {
 /// Returns the reminders that are due.
 fn remind(world: &mut World) -> Vec<String> {
     let known = told(world).len();
-    let jobs = world.ledger.reminders(world.now).collect();
+    let jobs = world.ledger.notifications().reminders(world.now).collect();
     world.apply(vec![Command::Occurrence(OccurrenceCommand::Remind { at: world.now, jobs })]);
     told(world).split_off(known)
 }

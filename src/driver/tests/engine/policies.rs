@@ -108,12 +108,12 @@ fn the_ledger_refuses_the_choices_of_a_leader_that_planned_before_a_rename_or_a_
     for run in runs {
         world.apply(vec![Command::Trigger { at: DAY, request: Request { id: run.0, is_named: false }, job, run, session: Some(claims) }]);
     }
-    assert_eq!(world.ledger.runs_in("a"), 0);
+    assert_eq!(world.ledger.policies().runs_in("a"), 0);
     put(&mut world, POLICY.name, "a", &json!({"runs_max": 1}));
     world.apply(vec![Command::Flow(FlowCommand::Admit { at: DAY, runs: runs.map(|run| (run, granted)).into() })]);
-    assert_eq!(world.ledger.runs_in("a"), 1);
+    assert_eq!(world.ledger.policies().runs_in("a"), 1);
     world.edit(job, |spec| spec.name = "b/x".into());
-    assert_eq!(world.ledger.runs_in("a"), 1);
+    assert_eq!(world.ledger.policies().runs_in("a"), 1);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_worker_that_chooses_its_name_gets_only_the_labels_of_its_invitation() {
         let deletion = Command::unset(Request { id: Uuid::max(), is_named: false }, INVITATION, "hash");
         world.apply(vec![Command::Join { at: UnixMs(0), invitation: "hash".into(), worker: worker.clone(), key: "key".into() }, deletion]);
         world.take_over();
-        assert_eq!(["a/x", "b/x", "c/x"].map(|job| world.ledger.allows_worker(job, &worker)), expected);
+        assert_eq!(["a/x", "b/x", "c/x"].map(|job| world.ledger.workers().allows_worker(job, &worker)), expected);
     }
 }
 
@@ -147,7 +147,7 @@ fn nested_limits_hold_and_all_work_gets_done() {
     world.run_to(DAY + 305_000);
     assert_eq!(["a/", "a/x/"].map(|folder| most_at_once(&commands(&world, folder))), [3, 1]);
     assert_eq!(world.history.values().find(|run| run.state != RunState::Succeeded), None);
-    assert_eq!((commands(&world, "a/").len(), world.ledger.runs_in("a")), (40 + 3 + 1 + 20, 0));
+    assert_eq!((commands(&world, "a/").len(), world.ledger.policies().runs_in("a")), (40 + 3 + 1 + 20, 0));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_new_limit_takes_back_the_shards_that_have_not_started() {
     let mut world = world(json!({}));
     add(&mut world, json!({"name": "a/bulk", "fan_out": {"shards": 10}}), SLOW);
     world.run_to(DAY + 9_000);
-    assert_eq!(world.ledger.runs_in("a"), 10);
+    assert_eq!(world.ledger.policies().runs_in("a"), 10);
     put(&mut world, POLICY.name, "a", &json!({"runs_max": 2}));
     world.run_to(DAY + 70_000);
     let shards = commands(&world, "a/");

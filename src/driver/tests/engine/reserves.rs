@@ -91,7 +91,9 @@ fn failing_flows_of_one_team_leave_that_of_another_resumable() {
         let large = world.create(fan_out(&format!("a/{}", "x".repeat(200_000)), "7-13 0 0 * * *"), BAD);
         world.run_to(DAY + 15_000);
         [large, small].map(|job| {
-            Vec::from_iter(world.ledger.kept_flows().filter(|(_, it)| it.job() == job).map(|(_, it)| it.scheduled_at.since(DAY) / 1_000))
+            Vec::from_iter(
+                world.ledger.occurrences().kept_flows().filter(|(_, it)| it.job() == job).map(|(_, it)| it.scheduled_at.since(DAY) / 1_000),
+            )
         })
     });
     let newest = vec![13, 12, 11, 10, 9, 8];
@@ -126,7 +128,7 @@ fn a_message_about_all_jobs_names_a_job_of_each_team() {
         fail_in_both(world, &Notify::default());
         let (_, message) = world.ledger.messages().next().unwrap();
         let About::Jobs { runs, count: 31, .. } = &message.about else { panic!("{message:?}") };
-        runs.iter().find(|(run, _)| run.job_name == "b/x").map(|(run, _)| world.ledger.detail(message, run).is_some())
+        runs.iter().find(|(run, _)| run.job_name == "b/x").map(|(run, _)| world.ledger.notifications().detail(message, run).is_some())
     });
     assert_eq!(is_described, [None, Some(true)]);
 }
@@ -147,7 +149,7 @@ fn the_count_for_jobs_max_follows_each_change_and_a_snapshot() {
     let [inner, outer, other, _] = ["a/b/x", "a/x", "ab/x", "a//x"].map(|name| world.create(job(name, Notify::default()), GOOD));
     let counts = |world: &World| {
         assert!(Ledger::decode(&world.ledger.encode()).unwrap() == world.ledger);
-        ["a", "a/b"].map(|folder| world.ledger.jobs_in(folder))
+        ["a", "a/b"].map(|folder| world.ledger.policies().jobs_in(folder))
     };
     ["a", "a/b"].into_iter().for_each(|folder| put(&mut world, POLICY.name, folder, &json!({"jobs_max": 3})));
     assert_eq!(counts(&world), [2, 1]);

@@ -297,7 +297,8 @@ impl World {
             run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some())
         };
         assert!(self.ledger.open_runs().all(is_known), "a session was forgotten while a run refers to it");
-        assert_eq!(self.ledger.broken_invariant(), None);
+        assert_eq!(self.ledger.occurrences().broken_invariant(), None);
+        assert_eq!(chrono_flow_ledger::facts_of_unknown_runs(&self.ledger), []);
         // `overlap` applies to each part by itself, and a step or the run of a backfill waits for it as an open run.
         for run in self
             .ledger

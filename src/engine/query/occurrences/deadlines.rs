@@ -31,7 +31,7 @@ fn first_day(watch: &Watch, now: UnixMs) -> Option<Day> {
 
 /// The news for the ledger at this time.
 pub fn updates(ledger: &Ledger, now: UnixMs) -> impl Iterator<Item = (JobId, u64, DeadlineUpdate)> {
-    ledger.watches().filter_map(move |(job, watch)| Some((job, watch.version, update(ledger, job, watch, now)?)))
+    ledger.watches().iter().filter_map(move |(job, watch)| Some((job, watch.version, update(ledger, job, watch, now)?)))
 }
 
 fn update(ledger: &Ledger, job: JobId, watch: &Watch, now: UnixMs) -> Option<DeadlineUpdate> {
@@ -45,7 +45,7 @@ fn update(ledger: &Ledger, job: JobId, watch: &Watch, now: UnixMs) -> Option<Dea
     let today = day_at(watch, now)?;
     // The further days of a long outage are judged as one.
     let is_behind = today.since > day.deadline;
-    if !is_behind && ledger.lacks_results(job, day) {
+    if !is_behind && ledger.occurrences().lacks_results(job, day) {
         return None;
     }
     let next = Day { since: day.deadline, deadline: if is_behind { today.since } else { today.deadline } };
@@ -54,8 +54,9 @@ fn update(ledger: &Ledger, job: JobId, watch: &Watch, now: UnixMs) -> Option<Dea
 
 /// The first fire of this day that has no fate yet.
 fn undecided(ledger: &Ledger, job: JobId, day: Day) -> Option<UnixMs> {
-    let root = ledger.root_of(job);
-    let decided = Some(ledger.decided_up_to(root)).filter(|decided| *decided < day.deadline && !ledger.is_for_failure(job))?;
+    let root = ledger.graph().root_of(job);
+    let decided =
+        Some(ledger.decided_up_to(root)).filter(|decided| *decided < day.deadline && !ledger.occurrences().is_for_failure(job))?;
     let root = search::as_it_fires(ledger, ledger.packed_job(root)?);
     search::next_run(ledger, &root, decided.max(day.since - 1)).filter(|due| day.contains(*due))
 }
@@ -78,7 +79,7 @@ pub fn list(ledger: &Ledger, query: &DeadlineQuery, now: UnixMs) -> Vec<Deadline
         let day = recent(watch, now).map(|last| last.day).or(watch.day);
         (!watch.is_overdue(), day.map_or(UnixMs::MAX, |day| day.deadline), job)
     };
-    let mut places = Vec::from_iter(ledger.watches().filter(|(job, _)| is_wanted(*job)).map(place));
+    let mut places = Vec::from_iter(ledger.watches().iter().filter(|(job, _)| is_wanted(*job)).map(place));
     if places.len() > query.limit {
         places.select_nth_unstable(query.limit);
         places.truncate(query.limit);
@@ -94,15 +95,15 @@ fn recent(watch: &Watch, now: UnixMs) -> Option<Judged> {
 }
 
 pub fn of_job(ledger: &Ledger, job: JobId, now: UnixMs) -> Option<Deadline> {
-    let watch = ledger.watch(job)?;
+    let watch = ledger.watches().of(job)?;
     let clock = LocalClock::named(&watch.zone)?;
     let (day, state, work) = match recent(watch, now) {
         Some(last) => (last.day, state_of(&last), Some(last.work)),
         None => {
             let day = watch.day.or_else(|| first_day(watch, now))?;
-            let work = ledger.deciding_work(job, day);
+            let work = ledger.occurrences().deciding_work(job, day);
             let state = match work {
-                _ if watch.day.is_none() || ledger.lacks_results(job, day) || undecided(ledger, job, day).is_some() => {
+                _ if watch.day.is_none() || ledger.occurrences().lacks_results(job, day) || undecided(ledger, job, day).is_some() => {
                     DeadlineState::Pending
                 }
                 Some(work) if work.done_at().is_some_and(|done| done <= day.deadline) => DeadlineState::Met,

@@ -12,7 +12,7 @@ pub struct Today<'a>(pub &'a Ledger);
 
 impl Edges for Today<'_> {
     fn has_parents(&self, job: JobId) -> bool {
-        self.0.is_step(job)
+        self.0.graph().is_step(job)
     }
 
     /// A manual run does not wait for `effective_from`. In doubt it is partial, so that it ends no trouble.
@@ -21,7 +21,7 @@ impl Edges for Today<'_> {
     }
 
     fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep> {
-        self.0.steps_at(root, due)
+        self.0.graph().steps_at(root, due)
     }
 }
 
@@ -57,7 +57,7 @@ pub fn stand_ins(ledger: &Ledger, id: RunId, has_row: impl Fn(RunId) -> bool) ->
     let Some(flow) = ledger.group(id) else { return Vec::new() };
     let stand_in = |(member, step): (&Member, u32)| {
         let trigger = match step {
-            0 if ledger.is_of_due_time(id, flow) => Trigger::Schedule,
+            0 if ledger.occurrences().is_of_due_time(id) => Trigger::Schedule,
             0 => Trigger::Manual,
             _ => Trigger::After,
         };

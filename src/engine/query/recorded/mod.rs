@@ -14,8 +14,6 @@ use chrono_flow_model::{Trouble, TroubleCode, UnixMs, WorkerInfo};
 
 use super::troubles::trouble;
 
-/// Below this level, a leader of an earlier version would leave outdated settings in the database.
-pub const RECORDED_LEVEL: u32 = 4;
 pub const IMPORTING: &str = "the leader is still reading the settings from the database";
 pub const ON_HOLD: &str = "the cluster is on hold after a restore. An admin ends the hold with `chrono-flow cluster resume`";
 /// A message names at most this many settings.
@@ -37,7 +35,7 @@ pub fn settings(ledger: &Ledger) -> Settings {
 
 /// The settings that this ledger could not import, and that nobody has set again.
 pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
-    let origin = (now.since(ledger.founded_at()) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
+    let origin = (now.since(ledger.founded_at()) < MISSING_SHOWN_MS).then(|| ledger.earlier_ledger().settings_origin()).flatten();
     origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(in_words).collect()
 }
 
@@ -49,7 +47,7 @@ pub fn unreadable_jobs(ledger: &Ledger, now: UnixMs) -> Option<String> {
 /// The invited workers of a backup that have not come to the resumed cluster. `takes_workers` is false for a server without a port.
 pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, now: UnixMs) -> Option<Trouble> {
     ledger.restored()?.resumed_after.filter(|after| (0..MISSING_SHOWN_MS).contains(&now.since(*after)))?;
-    let invited = ledger.members_by_invitation().filter(|(_, invited)| invited.stay != Some(Stay::Temporary)).map(|(id, _)| id);
+    let invited = ledger.workers().members_by_invitation().filter(|(_, invited)| invited.stay != Some(Stay::Temporary)).map(|(id, _)| id);
     let away = invited.filter(|id| !known.iter().any(|worker| worker.id == *id));
     let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
     let advice =

@@ -47,7 +47,8 @@ fn of_invitations(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
     }
     let of_one = |(hash, invitation): (&str, Invitation)| {
         let left_ms = Some(invitation.expires_at.since(now).abs()).filter(|ms| *ms < ENDS_SOON_MS)?;
-        let joined = || ledger.members_by_invitation().filter(|(_, it)| *it.invitation == *hash).map(|(_, it)| it.joined_at).min();
+        let joined =
+            || ledger.workers().members_by_invitation().filter(|(_, it)| *it.invitation == *hash).map(|(_, it)| it.joined_at).min();
         warning_ms(invitation.first_used_at.or_else(joined)?, invitation.expires_at).filter(|ms| left_ms < *ms)?;
         let names = &invitation.worker;
         let found = trouble(
@@ -72,7 +73,7 @@ pub fn with_old_secret(ledger: &Ledger, authority: &str, now: UnixMs) -> Vec<Str
     let invitations = ledger.invitations().filter(|(_, it)| is_old(it)).map(|(_, it)| format!("the open invitation for `{}`", it.worker));
     let has_certificate = |worker| ledger.invited_worker(worker).is_some() && !ledger.is_revoked(worker);
     let ended = ledger.ended_sessions().map(|session| &session.worker);
-    let away = ended.filter(|worker| has_certificate(worker) && ledger.stay_of(worker) != Stay::Temporary).cloned();
-    let away = BTreeSet::from_iter(away.chain(ledger.never_returned().into_iter().map(|(worker, _)| worker)));
+    let away = ended.filter(|worker| has_certificate(worker) && ledger.workers().stay_of(worker) != Stay::Temporary).cloned();
+    let away = BTreeSet::from_iter(away.chain(ledger.workers().never_returned().into_iter().map(|(worker, _)| worker)));
     away.into_iter().map(|worker| format!("worker {worker} (not connected)")).chain(invitations).collect()
 }

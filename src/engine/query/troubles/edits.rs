@@ -62,7 +62,7 @@ fn changed_default(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning>
         |(name, default): &(&String, &Option<String>)| default.is_some() && new.parameters.get(*name).is_some_and(|it| it != *default);
     let (name, _) = old.spec.parameters.iter().find(is_changed)?;
     let has_work_left = |step: &&Arc<Member>| step.job == old.id && !step.has_succeeded();
-    let of_flow = ledger.all_flows().find_map(|flow| flow.members.iter().find(has_work_left).map(|_| flow.scheduled_at));
+    let of_flow = ledger.flows().all_flows().find_map(|flow| flow.members.iter().find(has_work_left).map(|_| flow.scheduled_at));
     let due = of_flow
         .or_else(|| ledger.open_runs_of(old.id).find(|run| run.assigned.is_none() && run.attempt > 1).map(|run| run.scheduled_at))?;
     let text =
@@ -86,7 +86,7 @@ fn open_values(ledger: &Ledger, job: JobId) -> impl Iterator<Item = (RunId, &Val
 fn lost_notify(ledger: &Ledger, old: &JobSpec, new: &JobSpec) -> Option<Warning> {
     // Only the name counts: whoever turns `notify` off needs no warning.
     let unmoved = JobSpec { name: old.name.clone(), ..new.clone() };
-    let is_lost = ledger.rule_of_spec(&unmoved).is_some() && ledger.rule_of_spec(new).is_none();
+    let is_lost = ledger.notifications().rule_of_spec(&unmoved).is_some() && ledger.notifications().rule_of_spec(new).is_none();
     let text = "Nobody is told any more if this job fails: the `notify` or the targets of its old folder don't cover its new name.";
     is_lost.then(|| Code::NotifyLost.warn(text, "Set `notify.to` in the job, or in its new folder.").at("name"))
 }

@@ -14,11 +14,11 @@ pub fn troubles(ledger: &Ledger, now: UnixMs) -> Option<Trouble> {
     let waiting = ledger.open_runs().filter(|run| run.assigned.is_none() && now.since(run.start_at) >= WAIT_MS_MAX);
     let waiting = Vec::from_iter(waiting.filter(|run| !ledger.is_spread(run.id)));
     let jobs: BTreeSet<JobId> = waiting.iter().map(|run| run.job).collect();
-    let held = waiting.iter().filter(|run| ledger.pinned_to(run).is_some_and(|worker| ledger.is_drained(worker)));
+    let held = waiting.iter().filter(|run| ledger.gate().pinned_to(run).is_some_and(|worker| ledger.is_drained(worker)));
     let held = BTreeSet::from_iter(held.map(|run| run.job));
     let is_unmatched = |job: &Job| {
-        let suits = ledger.suits(&job.spec);
-        held.contains(&job.id) || !ledger.sessions().any(|session| ledger.matches(&job.spec, session) && suits(session))
+        let suits = ledger.workers().suits(&job.spec);
+        held.contains(&job.id) || !ledger.sessions().any(|session| ledger.workers().matches(&job.spec, session) && suits(session))
     };
     let unmatched = jobs.iter().filter_map(|job| ledger.job(*job)).filter(is_unmatched);
     let names = Vec::from_iter(unmatched.map(|job| job.spec.name.to_string()));

@@ -16,7 +16,7 @@ const NOTHING: [&str; 0] = [];
 /// Lets the time pass, and returns the titles of the messages since the last call.
 fn told_at(world: &mut World, seconds: i64) -> Vec<String> {
     world.run_to(DAY + seconds * 1_000);
-    let jobs = Vec::from_iter(world.ledger.reminders(world.now));
+    let jobs = Vec::from_iter(world.ledger.notifications().reminders(world.now));
     world.apply(vec![Command::Occurrence(OccurrenceCommand::Remind { at: world.now, jobs })]);
     assert_eq!(Ledger::decode(&world.ledger.encode()).unwrap(), world.ledger);
     let background = Background { public_url: None, output: None, is_in_trouble: false };
@@ -27,7 +27,7 @@ fn told_at(world: &mut World, seconds: i64) -> Vec<String> {
 }
 
 fn undone(world: &World, job: JobId) -> u64 {
-    world.ledger.whole_health(job).map_or(0, |health| health.timers())
+    world.ledger.occurrences().whole_health(job).map_or(0, |health| health.timers())
 }
 
 fn dismiss(world: &mut World, job: JobId) {
@@ -88,14 +88,14 @@ fn the_schedule_and_the_timers_end_only_their_own_alarms() {
     assert_eq!(told_at(&mut world, 75), NOTHING);
     world.habits.insert(job, BAD);
     assert_eq!(told_at(&mut world, 85), ["a: 1 timer or delivery not done"]);
-    assert_eq!(world.ledger.whole_health(job).unwrap().failures(), 2);
+    assert_eq!(world.ledger.occurrences().whole_health(job).unwrap().failures(), 2);
     world.habits.insert(job, GOOD);
     assert_eq!(told_at(&mut world, 135), ["a works again"]);
     assert!(world.ledger.is_in_trouble_for(job, "ops") && world.ledger.has_trouble_for("ops"), "so the incident stays open");
 
     world.delete(job);
     assert_eq!(told_at(&mut world, 140), ["a works again"]);
-    assert_eq!(world.ledger.jobs_in_trouble().count(), 0);
+    assert_eq!(world.ledger.occurrences().jobs_in_trouble().count(), 0);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn the_count_stays_exact_beyond_the_timers_that_the_ledger_lists() {
     assert_eq!([undone(&world, root), undone(&world, step)], [1; 2]);
     resume(&mut world, &flows[..1]);
     assert_eq!(told_at(&mut world, 95), ["a: all timers and deliveries done"]);
-    assert_eq!(world.ledger.jobs_in_trouble().count(), 0);
+    assert_eq!(world.ledger.occurrences().jobs_in_trouble().count(), 0);
 }
 
 #[test]

@@ -29,7 +29,7 @@ fn a_timer_starts_once_at_its_time_even_without_a_leader_and_then_leaves_the_led
     world.run_to(DAY + 11 * 60_000);
     assert_eq!(successes(&world, job), [(10_000, 10_000), (20_500, 20_500)]);
     let timers = world.ledger.timers();
-    assert_eq!((timers.len(), timers.released_len(), timers.remembered(), world.ledger.timers_in("a")), (0, 0, 0, 0));
+    assert_eq!((timers.len(), timers.released_len(), timers.remembered(), world.ledger.timers().len_in("a")), (0, 0, 0, 0));
     assert_eq!((world.history.len(), world.ledger.job(job).unwrap().revision), (2, 1));
 }
 
@@ -139,7 +139,7 @@ fn deleting_a_job_with_timers_needs_force_and_then_starts_none() {
     world.apply(vec![write(&world, Change::ForceDelete { job, expected: None })]);
     world.run_to(DAY + 60_000);
     world.take_over();
-    assert_eq!((world.starts.len(), world.ledger.timers_in("a"), world.ledger.timers().released_len()), (0, 0, 0));
+    assert_eq!((world.starts.len(), world.ledger.timers().len_in("a"), world.ledger.timers().released_len()), (0, 0, 0));
 }
 
 #[test]

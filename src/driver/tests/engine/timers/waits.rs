@@ -235,7 +235,7 @@ fn the_fan_outs_of_a_frequent_schedule_starve_no_timer() {
 fn stalls(world: &World, job: JobId, has_started: bool, after_ms: i64) -> Option<Event> {
     let ledger = &world.ledger;
     let rule = ledger.rule_of(ledger.packed_job(job).unwrap()).unwrap();
-    let run = ledger.watched_run(ledger.open_runs_of(job).next().unwrap().id).unwrap();
+    let run = ledger.notifications().watched_run(ledger.open_runs_of(job).next().unwrap().id).unwrap();
     stall(ledger, &rule, &Run { started_at: has_started.then_some(world.now), ..run }, world.now + after_ms)
 }
 

@@ -36,7 +36,7 @@ impl Planner<'_> {
     /// the root does not show that run.
     fn has_step_that_outlives_flow(&self) -> bool {
         let mut open = self.ledger.later_steps(self.root.job_id).into_iter().flat_map(|step| self.ledger.open_runs_of(step));
-        open.any(|run| run.scheduled_at == self.root.due_at && self.ledger.is_adopted(run.id))
+        open.any(|run| run.scheduled_at == self.root.due_at && self.ledger.earlier_ledger().is_adopted(run.id))
     }
 
     /// Whether the family begins with a later step, as it does when retention has deleted the run of the root.

@@ -147,7 +147,7 @@ impl Planner<'_> {
             // Somebody who ran `extract` alone does not want `mail` in its repeat.
             Origin::Manual => self.family.runs.iter().any(has_steps) || self.may_have_lost_steps(),
         };
-        let mut steps = self.ledger.new_steps(root.job_id, has_later_steps);
+        let mut steps = self.ledger.graph().new_steps(root.job_id, has_later_steps);
 
         // A new flow has no results to keep. So the action must begin at the root, and leave out no step.
         let begins_at_root = action.jobs().contains(&root.job_id);

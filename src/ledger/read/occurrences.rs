@@ -1,0 +1,151 @@
+//! Answers questions about occurrences: which are open, which were repaired, and which jobs are in trouble (PROTOCOL K).
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use crate::command::Request;
+use crate::groups::Group;
+use crate::occurrences::{Healths, Needed};
+use crate::state::{Ledger, RequestResult};
+use chrono_flow_model::{JobHealth, JobId, Only, Outcome, RunId, TimerName, Undone, UnixMs, level};
+
+impl<'a> Occurrences<'a> {
+    /// The newest timer or delivery of a job that is not done, with the span and the count of all.
+    pub fn undone_timers(self, job: JobId) -> Option<Undone> {
+        self.ledger.digests.of(job)?.summary()
+    }
+
+    /// The name of that one, under the job that has the timer.
+    pub fn newest_undone_timer(self, job: JobId) -> Option<TimerName> {
+        let digest = self.ledger.digests.of(job)?;
+        digest.newest().map(|(due, key)| TimerName { job: digest.root, due: *due, key: key.to_string() })
+    }
+
+    /// False for a timer that is done or dismissed, unless it was due among those that are only counted.
+    pub fn may_count_timer(self, timer: &TimerName) -> bool {
+        self.ledger.digests.of(timer.job).is_some_and(|digest| digest.may_count(&(timer.due, timer.key.as_str().into())))
+    }
+
+    /// The health of a job in trouble as users read it: with its timers.
+    pub fn whole_health(self, job: JobId) -> Option<Arc<JobHealth>> {
+        let own = self.ledger.health().of(job).cloned();
+        let Some(timers) = self.undone_timers(job) else { return own };
+        Some(Arc::new(Arc::unwrap_or_clone(own.unwrap_or_default()).with_timers(timers)))
+    }
+
+    pub fn jobs_in_trouble(self) -> impl Iterator<Item = (JobId, Arc<JobHealth>)> {
+        let only_by_timers = self.ledger.digests.iter().map(|(job, _)| job).filter(|job| self.ledger.health().of(*job).is_none());
+        self.ledger.health().iter().map(|(job, _)| job).chain(only_by_timers).filter_map(move |job| Some((job, self.whole_health(job)?)))
+    }
+
+    /// The last invariant that `apply` has found broken, with the time.
+    pub fn broken_invariant(self) -> Option<(UnixMs, &'a str)> {
+        self.ledger.broken.as_ref().map(|(at, what)| (*at, &**what))
+    }
+
+    /// Whether this request has begun a repair before (PROTOCOL A3).
+    pub fn has_repaired(self, request: &Request) -> bool {
+        self.ledger.has_made(request) && matches!(self.ledger.requests.get(&request.id), Some((_, RequestResult::Resumed)))
+    }
+
+    /// Whether a recent repair has done all the work of a job's root for this time.
+    pub fn is_repaired(self, job: JobId, due: UnixMs) -> bool {
+        let root = self.ledger.graph().root_of(job);
+        // A later repair can have failed, and still be open.
+        self.ledger.repairs.verdict((root, due), None).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
+    }
+
+    /// Whether a recent repair has surely replaced the result of this job. In a flow, one that has failed may have run only other steps.
+    pub fn has_newer_result(self, job: JobId, due: UnixMs) -> bool {
+        let is_alone = self.ledger.graph().root_of(job) == job && self.ledger.children_of(job).next().is_none();
+        self.is_repaired(job, due) || is_alone && self.ledger.repairs.verdict((job, due), None).is_some()
+    }
+
+    /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
+    pub(crate) fn is_taken_from_backfill(self, only: Only, job: JobId, due: UnixMs) -> bool {
+        let repaired = self.ledger.repairs.verdict((job, due), None);
+        match only {
+            _ if self.ledger.level() < level::REPAIRS => false,
+            Only::All => false,
+            Only::Missing => repaired.is_some() || self.is_open_at(job, due),
+            Only::Failed => repaired.is_some_and(|verdict| !verdict.has_work_left()) || self.is_open_at(job, due),
+        }
+    }
+
+    /// Whether a flow is for a time of the schedule, and not for a manual run or a timer.
+    pub fn is_of_due_time(self, id: RunId) -> bool {
+        self.ledger.origin_of_flow(id).is_for_due_time()
+    }
+
+    /// Whether the work of a job for this time can still go on by itself.
+    pub fn is_open_at(self, job: JobId, due: UnixMs) -> bool {
+        self.is_open_with(job, due, None)
+    }
+
+    /// The same for the timer or delivery with this key, or for the work without one.
+    pub fn is_open_with(self, job: JobId, due: UnixMs, key: Option<&str>) -> bool {
+        let root = self.ledger.graph().root_of(job);
+        let is_own = |id: RunId, flow: &Group| flow.scheduled_at == due && self.ledger.key_of(id) == key;
+        let is_pending = |flow: &Group| root == job || flow.members.iter().any(|member| member.job == job && member.end.is_none());
+        self.ledger.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).any(|((_, run), ())| self.ledger.key_of(*run) == key)
+            || key.is_none() && self.ledger.waiting_of(root).any(|fire| fire.scheduled_at == due)
+            || self.ledger.flows.open_of(root).any(|(id, flow)| is_own(id.flow, flow) && is_pending(flow))
+            // A manual flow can begin in the middle.
+            || self.ledger.flows.open_of(job).any(|(id, flow)| is_own(id.flow, flow))
+    }
+
+    /// Whether any job may have open work for an earlier time.
+    pub(crate) fn has_open_before(self, due: UnixMs) -> bool {
+        self.ledger.flows.has_open_groups() || self.ledger.open.first().is_some_and(|(run, _)| run.instant() < due)
+    }
+
+    /// The due time of the oldest open run of a job, or of the oldest open flow of its root.
+    pub(crate) fn oldest_open(self, job: JobId, root: JobId) -> Option<UnixMs> {
+        // Each end of a run asks, so this reads only the ids, which have the due times.
+        let mut runs = self.ledger.open_of_job.range((job, RunId(Uuid::nil()))..=(job, RunId(Uuid::max()))).map(|((_, run), ())| *run);
+        let stands_by =
+            |id: &RunId| self.ledger.backfill_of(*id).is_some() && self.ledger.open.get(id).is_some_and(|run| self.ledger.stands_by(run));
+        let run = runs.find(|run| !stands_by(run)).map(RunId::instant);
+        // A manual flow can begin in the middle, beside those of the real root.
+        let roots = (self.ledger.flows.has_open_groups()).then(|| [root, self.ledger.graph().root_of(job)]).into_iter().flatten();
+        run.into_iter().chain(roots.filter_map(|root| Some(self.ledger.flows_of(root).next()?.1.scheduled_at))).min()
+    }
+
+    /// The flows that can be resumed, with their ends, newest first. Leaves out those of backfills.
+    pub fn kept_flows(self) -> impl Iterator<Item = (UnixMs, &'a Arc<Group>)> {
+        let live = self.ledger.flows.resumable().rev().filter(move |(_, id, _)| self.ledger.backfill_of(*id).is_none());
+        live.map(|(ended_at, _, flow)| (ended_at, flow))
+    }
+
+    /// The run of a failed fan-out that the late success of this part has completed, and its true outcome (PROTOCOL F3).
+    pub fn fan_out_completed_by(self, part: RunId) -> Option<(RunId, Outcome)> {
+        if self.ledger.level() < level::LATE_SUCCESSES {
+            return None;
+        }
+        self.ledger.flows.fan_out_completed_by(part)
+    }
+}
+
+/// The work of jobs, by its due times.
+#[derive(Clone, Copy)]
+pub struct Occurrences<'a> {
+    pub(super) ledger: &'a Ledger,
+}
+
+impl Ledger {
+    #[doc(hidden)]
+    pub fn occurrences(&self) -> Occurrences<'_> {
+        Occurrences { ledger: self }
+    }
+
+    #[doc(hidden)]
+    pub fn health(&self) -> &Healths {
+        &self.health
+    }
+
+    #[doc(hidden)]
+    pub fn needed(&self) -> &Needed {
+        &self.needed
+    }
+}
