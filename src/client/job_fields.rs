@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use chrono_flow_model::JobSpec;
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::input::encoding::{self, Text};
-use chrono_flow_model::input::tree::{Document, Documents, Place, write};
+use chrono_flow_model::input::tree::{Document, Documents, FilePosition, write};
 use chrono_flow_model::jobs::spec;
 use chrono_flow_model::limits::FILES_BYTES_MAX;
 use chrono_flow_platform::os::files::{self, name_of};
@@ -85,7 +85,7 @@ pub fn warn_about(bytes: &[u8]) {
     edited(bytes).iter().for_each(|(_, warnings)| warn(warnings));
 }
 
-type Warned = (Map<String, Value>, Vec<(Place, String)>);
+type Warned = (Map<String, Value>, Vec<(FilePosition, String)>);
 
 fn edited(bytes: &[u8]) -> Result<Warned, String> {
     only(EDITED, &encoding::document(bytes).map_err(|why| format!("{EDITED}: {why}"))?)
@@ -103,7 +103,7 @@ fn only(file: &str, text: &Text) -> Result<Warned, String> {
     Ok((document.fields, documents.warnings))
 }
 
-fn warn(warnings: &[(Place, String)]) {
+fn warn(warnings: &[(FilePosition, String)]) {
     warnings.iter().for_each(|(place, why)| note(format_args!("warning: {place}: {why}")));
 }
 

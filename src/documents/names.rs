@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use chrono_flow_api::views::fields::field;
 use chrono_flow_model::Edge;
-use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::tree::FilePosition;
 use chrono_flow_model::input::words;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
@@ -28,7 +28,7 @@ pub struct Names<'a> {
     /// The existing names that are not in the normal form, by that form.
     respelled: HashMap<Name, &'a Name>,
     /// The first document of each object: by its existing name, or by the normal form of a new one.
-    taken: HashMap<Name, Place>,
+    taken: HashMap<Name, FilePosition>,
 }
 
 impl<'a> Names<'a> {
@@ -40,7 +40,7 @@ impl<'a> Names<'a> {
     }
 
     /// The name to use for a document, and its existing object or null. Fails if an earlier document is for the same object.
-    pub fn take(&mut self, kind: &Kind, name: &str, place: &Place) -> Result<(String, Arc<Value>), String> {
+    pub fn take(&mut self, kind: &Kind, name: &str, place: &FilePosition) -> Result<(String, Arc<Value>), String> {
         let (there, normal) = (self.there, (kind.key, composed(name)));
         let find = |name: &Name| there.get_key_value(name);
         let found = find(&(kind.key, name.to_owned())).or_else(|| find(&normal)).or_else(|| find(self.respelled.get(&normal)?));

@@ -13,7 +13,7 @@ use chrono_flow_model::form::shorten;
 use chrono_flow_model::hooks::HookInfo;
 use chrono_flow_model::input::fields::{self, Relative};
 use chrono_flow_model::input::times::{self, Lasts};
-use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, Place};
+use chrono_flow_model::input::tree::{BODY_VALUES_MAX, Document, FilePosition};
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::text::cut;
 use chrono_flow_model::{AccessRule, Code, Folder, Grant, JobId, JobSpec, Marks, Notify, Policy, Revision, UnixMs, Warning, form, limits};
@@ -46,7 +46,7 @@ pub struct Step {
     pub kind: &'static Kind,
     pub name: String,
     /// The position of its document. None if there is none, so that the object is deleted.
-    pub place: Option<Place>,
+    pub place: Option<FilePosition>,
     /// The fields to send.
     pub fields: Map<String, Value>,
     /// The existing object, or null.
@@ -79,7 +79,7 @@ pub struct Changes {
     /// How many objects need no change.
     pub unchanged: usize,
     /// Documents that can't be applied, with their errors.
-    pub wrong: Vec<(Place, String)>,
+    pub wrong: Vec<(FilePosition, String)>,
     /// The documents that are applied, or need no change.
     pub accepted: Vec<Accepted>,
     /// Jobs with `at` in the past.

@@ -11,9 +11,6 @@
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
-// `query/occurrences/live.rs` imports a limit by this name.
-extern crate chrono_flow_model as chrono_flow_store;
-
 pub mod absence;
 pub mod clock;
 pub mod core;

@@ -73,7 +73,6 @@ pub use jobs::revision::{Job, JobRecord, PastRevision};
 pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost, Overlap, RequestPart, Retry};
 pub use jobs::spec_text::SpecText;
 pub use jobs::warning::{Code, Warning};
-pub use limits::TIMERS_AT_TIME_MAX;
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
 pub use occurrences::deadline::{Deadline, DeadlineState};

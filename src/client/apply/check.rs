@@ -8,7 +8,7 @@ use crate::screen::{Screen, note};
 use chrono_flow_documents::kinds::World;
 use chrono_flow_documents::review::offline::{self, Findings};
 use chrono_flow_documents::review::schema;
-use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::tree::FilePosition;
 use chrono_flow_model::schedule::Schedule;
 use chrono_flow_model::{Code, Warning};
 
@@ -21,7 +21,7 @@ pub fn check(screen: &Screen, command: &Check) -> Outcome {
     let Findings { errors, mut warnings } = offline::check(&documents, &World { now: screen.now, time_zone, sees_secrets: true });
     warnings.retain(|(_, warning)| !warning.is_among(&command.ignore));
     if screen.is_json() {
-        let placed = |place: &Place, mut finding: Value| {
+        let placed = |place: &FilePosition, mut finding: Value| {
             finding["file"] = json!(*place.file);
             finding["line"] = json!((place.line > 0).then_some(place.line));
             finding
@@ -34,7 +34,9 @@ pub fn check(screen: &Screen, command: &Check) -> Outcome {
         lines.extend(warnings.iter().map(|(place, warning)| (place, format!("warning: {warning}"))));
         lines.sort_by_key(|(place, _)| (&place.file, place.line));
         // As compilers write it, so that editors and CI systems find the line.
-        lines.iter().try_for_each(|(place, text)| screen.line(format_args!("{}: {text}", Place { number: 0, ..(*place).clone() })))?;
+        lines
+            .iter()
+            .try_for_each(|(place, text)| screen.line(format_args!("{}: {text}", FilePosition { number: 0, ..(*place).clone() })))?;
         screen.flush()?;
         note(format_args!("Documents: {}. Errors: {}. Warnings: {}.", documents.read.len(), errors.len(), warnings.len()));
     }

@@ -18,7 +18,7 @@ use chrono_flow_documents::import::release_2;
 use chrono_flow_documents::kinds::{KINDS, Kind, World};
 use chrono_flow_documents::plan::{Action, Changes, Step};
 use chrono_flow_documents::{review, ties};
-use chrono_flow_model::input::tree::{Document, Documents, Place};
+use chrono_flow_model::input::tree::{Document, Documents, FilePosition};
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Code, Permit, Rights, Target, Warning};
 use chrono_flow_platform::os::compat::Old;
@@ -107,7 +107,7 @@ fn show(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
 
 /// Keeps the locks, calendars and hooks that are not the caller's to prune. Warns if the files have none of a kind that is pruned, because
 /// they may be from the time when only jobs were.
-fn spare_shared(steps: &mut Vec<Step>, documents: &[Document], rights: Option<Rights>) -> Vec<(Place, Warning)> {
+fn spare_shared(steps: &mut Vec<Step>, documents: &[Document], rights: Option<Rights>) -> Vec<(FilePosition, Warning)> {
     let is_pruned = |step: &Step| step.action == Action::Delete && step.kind.is_pruned_with_jobs();
     // A token that may only read is for finding differences.
     let needed =
@@ -119,7 +119,7 @@ fn spare_shared(steps: &mut Vec<Step>, documents: &[Document], rights: Option<Ri
         names.peek().filter(|_| existing::names(documents, kind).is_empty())?;
         let text = format!("The files have no {}, so these are deleted: {}.", kind.plural(), some_of(names));
         let remedy = format!("To keep them, add their documents, or set {} to prune only jobs.", Old::Prune.setting());
-        Some((Place::of_file("--prune"), Code::PrunesShared.warn(text, remedy)))
+        Some((FilePosition::of_file("--prune"), Code::PrunesShared.warn(text, remedy)))
     };
     KINDS.iter().filter_map(warning).collect()
 }
@@ -170,12 +170,12 @@ fn carry_out(mut server: ByHttp, screen: &Screen, plan: &mut Changes, told: &mut
 }
 
 /// The targets whose jobs these steps delete.
-fn broken_targets(api: &Api, steps: &[Step]) -> Vec<(Place, Warning)> {
+fn broken_targets(api: &Api, steps: &[Step]) -> Vec<(FilePosition, Warning)> {
     let deleted = Vec::from_iter(steps.iter().filter(|step| step.kind.is_job() && step.action == Action::Delete).map(|step| &*step.name));
     let broken = |(target, job): (String, String)| {
         let own = steps.iter().find(|step| step.kind.key == "target" && step.name == target);
         let keeps_job = own.is_none_or(|step| step.fields.get(field!(Target, job)).is_some_and(|new| *new == job));
-        keeps_job.then(|| (Place::of_file("--prune"), target_broken(Some(&target), &job)))
+        keeps_job.then(|| (FilePosition::of_file("--prune"), target_broken(Some(&target), &job)))
     };
     targets::starting(api, &deleted).into_iter().filter_map(broken).collect()
 }

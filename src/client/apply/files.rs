@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::Failure;
 use crate::job_fields::text_of;
-use chrono_flow_model::input::tree::{Document, Documents, Place};
+use chrono_flow_model::input::tree::{Document, Documents, FilePosition};
 use chrono_flow_model::limits::{FILES_BYTES_MAX, SMALL_FILE_BYTES_MAX};
 use chrono_flow_platform::os::files::{self, name_of};
 
@@ -45,7 +45,7 @@ pub fn read(paths: &[PathBuf], is_pruning: bool) -> Result<Documents, Failure> {
     }
     for (path, why) in found.skipped {
         let list = if has_ending(&path, ENDINGS) || path.is_dir() { &mut documents.broken } else { &mut documents.gaps };
-        list.push((Place::of_file(&name_of(&path)), why));
+        list.push((FilePosition::of_file(&name_of(&path)), why));
     }
     if is_pruning || documents.read.is_empty() {
         documents.broken.append(&mut documents.gaps);

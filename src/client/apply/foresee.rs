@@ -9,14 +9,14 @@ use crate::failure::Failure;
 use chrono_flow_api::views::jobs::batch::{BatchWarnings, NewJobs};
 use chrono_flow_documents::kinds::AFTER;
 use chrono_flow_documents::plan::{Action, Step};
-use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::tree::FilePosition;
 use chrono_flow_model::{JobSpec, Warning, secrets};
 
 use super::send::next_batch;
 
 #[derive(Default)]
 pub struct Foreseen {
-    pub warnings: Vec<(Place, Warning)>,
+    pub warnings: Vec<(FilePosition, Warning)>,
     /// By the name of a job: the right that its change lacks.
     refusals: HashMap<String, String>,
 }

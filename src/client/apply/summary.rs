@@ -7,7 +7,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, listed, note};
 use chrono_flow_documents::plan::{Action, Step};
 use chrono_flow_model::Warning;
-use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::tree::FilePosition;
 
 use super::report::Screenful;
 
@@ -77,7 +77,7 @@ impl Summary {
         }
     }
 
-    pub fn warn(&mut self, warnings: &[(Place, Warning)]) {
+    pub fn warn(&mut self, warnings: &[(FilePosition, Warning)]) {
         let mut shown = Screenful::of("warnings");
         for (place, warning) in warnings.iter().filter(|_| shown.admits()) {
             note(format_args!("warning: {place}: {warning}"));

@@ -8,14 +8,14 @@ use serde_json::Value;
 use crate::api::Api;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_documents::plan::Changes;
-use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::tree::FilePosition;
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Code, JobSpec, Warning, limits};
 
 /// A plan with more new jobs is an import, and no rename. Each costs at most one request.
 const CREATED_MAX: usize = 20;
 
-pub fn warnings(api: &Api, plan: &Changes) -> Vec<(Place, Warning)> {
+pub fn warnings(api: &Api, plan: &Changes) -> Vec<(FilePosition, Warning)> {
     let created = Vec::from_iter(plan.steps.iter().filter(|step| step.creates_job()));
     if created.len() > CREATED_MAX {
         return Vec::new();

@@ -23,7 +23,7 @@ use chrono_flow_api::views::summaries::{JobSummary, OccurrenceSummary, RunSummar
 use chrono_flow_api::warnings::settings::{hook_broken, target_broken};
 use chrono_flow_documents::fields::{after_in_words, edge_in_words, need_in_words};
 use chrono_flow_documents::kinds::{AFTER, DELETED_LINKS, LOCKS, NEEDS};
-use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
+use chrono_flow_model::jobs::order::{JobOrder, SortPosition, name_key};
 use chrono_flow_model::jobs::{folder, spec};
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Cause, Deadline, DeadlineState, Edge, ErrorCode, JobId, JobSpec, Need, OccurrenceResult, On, RunState, form};
@@ -218,7 +218,7 @@ fn sorted<T>(
     order: JobOrder,
     rows_of: impl Fn(&ApiResponse) -> Result<Vec<T>, Failure>,
 ) -> Result<(Vec<T>, bool), Failure> {
-    let place = |job: JobSummary| Place {
+    let place = |job: JobSummary| SortPosition {
         number: order.number(job.id, job.updated_at, || job.next_fire_at),
         key: name_key(&job.spec.name),
         id: job.id,

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::existing::There;
 use crate::kinds::Kind;
-use chrono_flow_model::input::tree::{Document, Place};
+use chrono_flow_model::input::tree::{Document, FilePosition};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::text::shell::{flag, operand};
@@ -50,7 +50,7 @@ pub fn may_exist(document: &Document, there: &There) -> bool {
 }
 
 /// Gives each such document the name of its existing job. Warns of it, and of new jobs that may be a changed line.
-pub fn recognise(documents: &mut [Document], there: &There) -> Vec<(Place, Warning)> {
+pub fn recognise(documents: &mut [Document], there: &There) -> Vec<(FilePosition, Warning)> {
     let (moved, settled): (Vec<_>, Vec<_>) = documents.iter_mut().partition(|document| may_exist(document, there));
     if moved.iter().all(|document| has_old_name(&document.fields)) {
         return Vec::new();
@@ -89,7 +89,7 @@ pub fn recognise(documents: &mut [Document], there: &There) -> Vec<(Place, Warni
     warnings
 }
 
-fn rename(document: &mut Document, name: &str, why: &str, taken: &mut HashSet<String>) -> (Place, Warning) {
+fn rename(document: &mut Document, name: &str, why: &str, taken: &mut HashSet<String>) -> (FilePosition, Warning) {
     let own = name_of(&document.fields);
     let text = format!("job `{own}`: {why} `{name}`. The document is applied to that job, so that no line runs twice.");
     let remedy = format!("To rename it: chrono-flow job edit {} {}", flag("--name", own), operand(name));

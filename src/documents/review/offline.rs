@@ -10,7 +10,7 @@ use crate::names::{linked_jobs, named_shared, names};
 use crate::plan::Changes;
 use crate::rehearsal::Rehearsal;
 use crate::{ties, turns};
-use chrono_flow_model::input::tree::{Document, Documents, Place};
+use chrono_flow_model::input::tree::{Document, Documents, FilePosition};
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::{Code, Warning, form};
 
@@ -22,8 +22,8 @@ const UNKNOWN_PARENT: &str = "";
 const SUGGESTIONS_MAX: usize = 20;
 
 pub struct Findings {
-    pub errors: Vec<(Place, String)>,
-    pub warnings: Vec<(Place, Warning)>,
+    pub errors: Vec<(FilePosition, String)>,
+    pub warnings: Vec<(FilePosition, Warning)>,
 }
 
 pub fn check(documents: &Documents, world: &World) -> Findings {
@@ -42,7 +42,7 @@ pub fn check(documents: &Documents, world: &World) -> Findings {
 }
 
 /// The stand-ins, and a warning for each name without a document.
-fn stand_ins(documents: &[Document]) -> (There, Vec<(Place, Warning)>) {
+fn stand_ins(documents: &[Document]) -> (There, Vec<(FilePosition, Warning)>) {
     let (mut there, mut warnings, mut defined) = (There::new(), Vec::new(), HashSet::new());
     for Document { fields, .. } in documents {
         let kind = Kind::of(fields);

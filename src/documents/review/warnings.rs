@@ -16,7 +16,7 @@ use chrono_flow_api::views::fields::{field, fields};
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_api::warnings::{self, Around, settings};
 use chrono_flow_model::hooks::Hook;
-use chrono_flow_model::input::tree::{Document, Documents, Place};
+use chrono_flow_model::input::tree::{Document, Documents, FilePosition};
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::text::alike::composed;
 use chrono_flow_model::text::capital;
@@ -25,10 +25,17 @@ use chrono_flow_model::{Calendar, Code, Folder, Job, JobId, JobSpec, Marks, Targ
 const IS_ENABLED: &str = field!(JobSpec, is_enabled);
 
 /// `recognised` has those of `import::release_2`.
-pub fn all(documents: &Documents, plan: &Changes, there: &There, recognised: Vec<(Place, Warning)>, now: UnixMs) -> Vec<(Place, Warning)> {
+pub fn all(
+    documents: &Documents,
+    plan: &Changes,
+    there: &There,
+    recognised: Vec<(FilePosition, Warning)>,
+    now: UnixMs,
+) -> Vec<(FilePosition, Warning)> {
     let sentence = |why: &str| format!("{}.", capital(why));
-    let of_yaml = |(place, why): &(Place, String)| (place.clone(), Code::OddYaml.warn(sentence(why), "Check the value."));
-    let of_gap = |(place, why): &(Place, String)| (place.clone(), Code::FileNotRead.warn(sentence(why), "With --prune, this is an error."));
+    let of_yaml = |(place, why): &(FilePosition, String)| (place.clone(), Code::OddYaml.warn(sentence(why), "Check the value."));
+    let of_gap =
+        |(place, why): &(FilePosition, String)| (place.clone(), Code::FileNotRead.warn(sentence(why), "With --prune, this is an error."));
     let mut all: Vec<_> = documents.warnings.iter().map(of_yaml).chain(documents.gaps.iter().map(of_gap)).collect();
     let (planned, mut pruned) = (Planned::new(plan, there, now), pruned_by_action(plan));
     let mut recognised: HashMap<String, Warning> = recognised.into_iter().map(|(place, warning)| (place.to_string(), warning)).collect();
@@ -65,7 +72,7 @@ pub fn all(documents: &Documents, plan: &Changes, there: &There, recognised: Vec
 }
 
 /// The hooks without a document that fit their jobs only before the plan.
-fn broken_hooks(planned: &Planned, documents: &[Document]) -> Vec<(Place, Warning)> {
+fn broken_hooks(planned: &Planned, documents: &[Document]) -> Vec<(FilePosition, Warning)> {
     let kind = Kind::of_key(HOOK);
     let named = existing::names(documents, kind);
     let hooks = BTreeSet::from_iter(planned.there.keys().filter(|(key, _)| *key == HOOK).map(|(_, name)| name.as_str()));
@@ -74,13 +81,13 @@ fn broken_hooks(planned: &Planned, documents: &[Document]) -> Vec<(Place, Warnin
     let kept = hooks.into_iter().filter(|name| planned.step(kind, name).is_none() && !named.iter().any(|other| other == name));
     let check = |name: &str| {
         let warning = planned.of_hook(name).filter(|_| before.of_hook(name).is_none())?;
-        Some((Place::of_file(&format!("hook `{name}`")), warning))
+        Some((FilePosition::of_file(&format!("hook `{name}`")), warning))
     };
     kept.filter_map(check).collect()
 }
 
 /// The warnings about the changed jobs under these policies. Only the server can judge a policy that the plan changes.
-pub fn under_policies(steps: &[Step], policies: &[PolicyInfo]) -> Vec<(Place, Warning)> {
+pub fn under_policies(steps: &[Step], policies: &[PolicyInfo]) -> Vec<(FilePosition, Warning)> {
     let changed = Vec::from_iter(steps.iter().filter(|step| step.policy().is_some()).map(|step| &step.name));
     let policies = Vec::from_iter(policies.iter().filter(|it| !changed.contains(&&it.folder)).cloned());
     let mut all = Vec::new();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
-use chrono_flow_model::jobs::order::{JobOrder, Place, SortBy, name_key};
+use chrono_flow_model::jobs::order::{JobOrder, SortBy, SortPosition, name_key};
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::text::alike::same;
 use chrono_flow_model::{Job, JobFilter, JobId, UnixMs};
@@ -32,7 +32,7 @@ pub struct Sorting {
     /// Next runs count from this instant. It is the same for all pages of a list. Otherwise a job that fires would appear again.
     pub as_of: UnixMs,
     /// The last job of the previous page.
-    pub after: Option<Place>,
+    pub after: Option<SortPosition>,
     pub limit: usize,
 }
 
@@ -40,7 +40,7 @@ pub struct Sorting {
 pub struct SortedJobs {
     pub jobs: Vec<Job>,
     /// The position of each job.
-    pub places: Vec<Place>,
+    pub places: Vec<SortPosition>,
     /// The matching steps of each root, in the order of its flow.
     pub steps: BTreeMap<JobId, Vec<JobId>>,
     /// Jobs on all pages that match.
@@ -68,7 +68,7 @@ impl Sorting {
     pub fn page_of(&self, jobs: Vec<Job>, next_run: impl Fn(&Job) -> Option<UnixMs>) -> SortedJobs {
         let keyed: Vec<(Box<str>, Job)> = jobs.into_iter().map(|job| (name_key(&job.spec.name), job)).collect();
         let placed = keyed.iter().filter(|(_, job)| self.is_among(job.id)).map(|(key, job)| {
-            (Place { number: self.order.number(job.id, job.updated_at, || next_run(job)), key: &**key, id: job.id }, job)
+            (SortPosition { number: self.order.number(job.id, job.updated_at, || next_run(job)), key: &**key, id: job.id }, job)
         });
         let (first, total) = self.first_of(placed);
         self.page(first, total, |job| (job.clone(), 0))
@@ -79,8 +79,8 @@ impl Sorting {
     }
 
     /// The rows of the page and one more, in their order, and the number of all rows.
-    fn first_of<'a, T>(&self, rows: impl Iterator<Item = (Place<&'a str>, T)>) -> (Vec<(Place<&'a str>, T)>, usize) {
-        let (after, mut total) = (self.after.as_ref().map(Place::borrowed), 0);
+    fn first_of<'a, T>(&self, rows: impl Iterator<Item = (SortPosition<&'a str>, T)>) -> (Vec<(SortPosition<&'a str>, T)>, usize) {
+        let (after, mut total) = (self.after.as_ref().map(SortPosition::borrowed), 0);
         let rows = rows.inspect(|_| total += 1);
         let mut rows: Vec<_> = rows.filter(|(place, _)| after.is_none_or(|after| self.order.compare(place, &after).is_gt())).collect();
         if rows.len() > self.limit {
@@ -92,9 +92,9 @@ impl Sorting {
     }
 
     /// `open` returns the job of a row, and its size.
-    fn page<T>(&self, rows: Vec<(Place<&str>, T)>, total: usize, open: impl Fn(T) -> (Job, usize)) -> SortedJobs {
+    fn page<T>(&self, rows: Vec<(SortPosition<&str>, T)>, total: usize, open: impl Fn(T) -> (Job, usize)) -> SortedJobs {
         let (mut page, mut bytes) = (SortedJobs { total: total as u64, ..SortedJobs::default() }, 0);
-        for (Place { number, key, id }, row) in rows {
+        for (SortPosition { number, key, id }, row) in rows {
             if page.jobs.len() == self.limit || bytes >= PAGE_BYTES_MAX {
                 page.has_more = true;
                 break;
@@ -102,7 +102,7 @@ impl Sorting {
             let (job, size) = open(row);
             bytes += size;
             page.jobs.push(job);
-            page.places.push(Place { number, key: key.into(), id });
+            page.places.push(SortPosition { number, key: key.into(), id });
         }
         page
     }
@@ -134,7 +134,7 @@ impl SortIndex {
         let is_filtered = *filter != JobFilter::default();
         fn row<'a>(((key, id), entry): (&'a (Box<str>, JobId), &'a Entry), ledger: &Ledger, sorting: &Sorting) -> Row<'a> {
             let number = sorting.order.number(*id, entry.changed, || entry.next_run(ledger, sorting.as_of));
-            (Place { number, key, id: *id }, entry)
+            (SortPosition { number, key, id: *id }, entry)
         }
         let row = |pair| row(pair, ledger, sorting);
         let accepts = filter.matcher();
@@ -201,7 +201,7 @@ impl SortIndex {
     }
 }
 
-type Row<'a> = (Place<&'a str>, &'a Entry);
+type Row<'a> = (SortPosition<&'a str>, &'a Entry);
 
 impl Entry {
     fn next_run(&self, ledger: &Ledger, after: UnixMs) -> Option<UnixMs> {

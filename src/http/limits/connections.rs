@@ -49,7 +49,7 @@ struct Guest {
 }
 
 /// The place of a connection, until it is dropped.
-pub struct Place {
+pub struct ConnectionSlot {
     number: u64,
     taken: Arc<Mutex<Taken>>,
     pub activity: Arc<Activity>,
@@ -62,7 +62,7 @@ impl Places {
     }
 
     /// Returns a place for another connection. None if the server is working for all existing ones.
-    pub fn enter(&self, from: IpAddr) -> Option<Place> {
+    pub fn enter(&self, from: IpAddr) -> Option<ConnectionSlot> {
         let mut taken = lock(&self.taken);
         if taken.guests.len() >= self.max {
             taken.send_away(Activity::waits_since)?;
@@ -72,7 +72,7 @@ impl Places {
         let (activity, has_to_go) = (Arc::new(Activity::default()), CancellationToken::new());
         let guest = Guest { origin: origin(from), activity: activity.clone(), has_to_go: has_to_go.clone() };
         taken.guests.insert(number, guest);
-        Some(Place { number, taken: self.taken.clone(), activity, has_to_go })
+        Some(ConnectionSlot { number, taken: self.taken.clone(), activity, has_to_go })
     }
 
     /// Closes one connection whose client has not read its response for `limit`, to free memory: that of one team, or of any.
@@ -102,14 +102,14 @@ impl Taken {
     }
 }
 
-impl Place {
+impl ConnectionSlot {
     /// Waits until the connection must close for another one.
     pub async fn has_to_go(&self) {
         self.has_to_go.cancelled().await;
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         lock(&self.taken).guests.remove(&self.number);
     }
@@ -127,10 +127,10 @@ mod tests {
     fn the_origin_with_the_most_waiting_connections_loses_its_oldest() {
         let places = Places::new(5);
         let quiet = places.enter(from(1)).unwrap();
-        let many: Vec<Place> = (0..4).map(|_| places.enter(from(2)).unwrap()).collect();
+        let many: Vec<ConnectionSlot> = (0..4).map(|_| places.enter(from(2)).unwrap()).collect();
         let busy = many[0].activity.begin();
         let next = places.enter(from(3)).unwrap();
-        let gone = |places: &[Place]| places.iter().map(|place| place.has_to_go.is_cancelled()).collect::<Vec<_>>();
+        let gone = |places: &[ConnectionSlot]| places.iter().map(|place| place.has_to_go.is_cancelled()).collect::<Vec<_>>();
         assert_eq!(gone(&many), [false, true, false, false], "the server works for the first one");
         drop(busy);
         let last = places.enter(from(3)).unwrap();

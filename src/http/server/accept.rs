@@ -29,7 +29,7 @@ use crate::auth::guard::EngineGuard;
 use crate::auth::peer::Peer;
 use crate::context::Context;
 use crate::limits::activity::Activity;
-use crate::limits::connections::{Place, Places, SpareConnection};
+use crate::limits::connections::{ConnectionSlot, Places, SpareConnection};
 use crate::message::problem::Problem;
 use crate::message::reply;
 use crate::router::{self, prefix};
@@ -212,7 +212,7 @@ async fn serve<S: Api>(
     tls: Option<TlsAcceptor>,
     api: S,
     context: Arc<Context>,
-    place: Place,
+    place: ConnectionSlot,
     is_probe: bool,
 ) {
     if let Err(error) = stream.set_nodelay(true) {

@@ -44,7 +44,7 @@ pub struct JobOrder {
 
 /// The position of a job in an order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Place<Key = Box<str>> {
+pub struct SortPosition<Key = Box<str>> {
     /// See [`JobOrder::number`].
     pub number: i64,
     /// See [`name_key`].
@@ -52,9 +52,9 @@ pub struct Place<Key = Box<str>> {
     pub id: JobId,
 }
 
-impl Place {
-    pub fn borrowed(&self) -> Place<&str> {
-        Place { number: self.number, key: &self.key, id: self.id }
+impl SortPosition {
+    pub fn borrowed(&self) -> SortPosition<&str> {
+        SortPosition { number: self.number, key: &self.key, id: self.id }
     }
 }
 
@@ -71,7 +71,7 @@ impl JobOrder {
         }
     }
 
-    pub fn compare<Key: Ord>(self, one: &Place<Key>, other: &Place<Key>) -> Ordering {
+    pub fn compare<Key: Ord>(self, one: &SortPosition<Key>, other: &SortPosition<Key>) -> Ordering {
         if self.is_reversed { other.cmp(one) } else { one.cmp(other) }
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{End, Ledger, Member};
+use chrono_flow_model::limits::TIMERS_AT_TIME_MAX;
 use chrono_flow_model::occurrences::history::Edges;
 use chrono_flow_model::{JobId, JobStep, Run, RunId, RunState, TimerName, Trigger, UnixMs};
-use chrono_flow_store::TIMERS_AT_TIME_MAX;
 
 /// The edges of a ledger.
 pub struct Today<'a>(pub &'a Ledger);

@@ -7,7 +7,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use chrono_flow_api::parameters::{CURSOR, SORT};
 use chrono_flow_interface::Sorting;
-use chrono_flow_model::jobs::order::{JobOrder, Place};
+use chrono_flow_model::jobs::order::{JobOrder, SortPosition};
 use chrono_flow_model::{JobId, UnixMs};
 use chrono_flow_store::JobFilter;
 
@@ -27,14 +27,14 @@ pub fn read(query: &Query, filter: JobFilter, now: UnixMs, limit: u32) -> Result
 }
 
 /// The cursor of the page after this position.
-pub fn cursor(sorting: &Sorting, after: &Place) -> String {
+pub fn cursor(sorting: &Sorting, after: &SortPosition) -> String {
     format!("{}.{}.{}.{}.{}", sorting.order, sorting.as_of.0, after.number, after.id, URL_SAFE_NO_PAD.encode(&*after.key))
 }
 
-fn read_cursor(text: &str, order: JobOrder) -> Option<(UnixMs, Place)> {
+fn read_cursor(text: &str, order: JobOrder) -> Option<(UnixMs, SortPosition)> {
     let parts: Vec<&str> = text.strip_prefix(&format!("{order}."))?.split('.').collect();
     let [as_of, number, id, key] = parts[..] else { return None };
     let as_of = jiff::Timestamp::from_millisecond(as_of.parse().ok()?).ok()?;
     let key = String::from_utf8(URL_SAFE_NO_PAD.decode(key).ok()?).ok()?;
-    Some((UnixMs(as_of.as_millisecond()), Place { number: number.parse().ok()?, key: key.into(), id: JobId(id.parse().ok()?) }))
+    Some((UnixMs(as_of.as_millisecond()), SortPosition { number: number.parse().ok()?, key: key.into(), id: JobId(id.parse().ok()?) }))
 }

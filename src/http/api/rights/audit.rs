@@ -17,7 +17,7 @@ use chrono_flow_model::AuditRecord;
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
 
 /// The position of a record: its ledger and number.
-pub type Place = (u64, u64);
+pub type AuditPosition = (u64, u64);
 
 /// `GET /audit`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -37,15 +37,15 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-pub fn place(record: &AuditRecord) -> Place {
+pub fn place(record: &AuditRecord) -> AuditPosition {
     (record.ledger, record.number)
 }
 
-pub fn cursor((ledger, number): Place) -> String {
+pub fn cursor((ledger, number): AuditPosition) -> String {
     format!("a{ledger}.{number}")
 }
 
-pub fn read_cursor(text: &str) -> Result<Place, Problem> {
+pub fn read_cursor(text: &str) -> Result<AuditPosition, Problem> {
     let read = || {
         let (ledger, number) = text.strip_prefix('a')?.split_once('.')?;
         // Larger numbers don't fit into a column, so no such record exists.

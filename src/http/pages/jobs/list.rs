@@ -18,7 +18,7 @@ use chrono_flow_api::views::jobs::{after_pause, in_words, next_fires};
 use chrono_flow_engine::query::policies::job_in;
 use chrono_flow_interface::{SortedJobs, Sorting};
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::jobs::order::{Place, SortBy};
+use chrono_flow_model::jobs::order::{SortBy, SortPosition};
 use chrono_flow_model::{DeadlineState, Job, JobId, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter, StoreError};
 use chrono_flow_ui::pages::occurrences::{as_state, recount};
@@ -165,7 +165,7 @@ async fn labels(context: &Context, text: &str) -> Result<Vec<(String, Option<Str
 
 /// A page of matching jobs, and the position after which the next page begins. The filter by the `last` run checks possible jobs one after
 /// the other. If that takes too many, the page ends early, even if it is empty.
-async fn find(context: &Context, mut asked: Sorting, last: &str, failing: &[JobId]) -> Result<(SortedJobs, Option<Place>), Problem> {
+async fn find(context: &Context, mut asked: Sorting, last: &str, failing: &[JobId]) -> Result<(SortedJobs, Option<SortPosition>), Problem> {
     let states = match last {
         "" | "bad" => {
             asked.among = (last == "bad").then(|| failing.iter().copied().collect());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::api::rights::audit::{self, Place};
+use crate::api::rights::audit::{self, AuditPosition};
 use crate::auth::guard;
 use crate::context::Context;
 use crate::message::problem::Problem;
@@ -89,11 +89,11 @@ struct Found {
     /// The time of the last record that was searched.
     oldest: Option<UnixMs>,
     /// The next page begins before this record.
-    next: Option<Place>,
+    next: Option<AuditPosition>,
     is_from_ledger: bool,
 }
 
-async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<Place>) -> Result<Found, Problem> {
+async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<AuditPosition>) -> Result<Found, Problem> {
     let mut found = Found::default();
     // Without filters, the first read is enough.
     let mut limit = SHOWN + 1;

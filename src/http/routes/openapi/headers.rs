@@ -9,11 +9,11 @@ struct Header {
     name: &'static str,
     kind: &'static str,
     about: &'static str,
-    place: Place,
+    place: Responses,
 }
 
 /// The responses that can have a header.
-enum Place {
+enum Responses {
     Status(u16),
     /// The successes of these routes.
     Routes(&'static [&'static str]),
@@ -23,8 +23,8 @@ enum Place {
     Reads,
 }
 
-const RUN_LISTS: Place = Place::Routes(&["GET /runs", "GET /jobs/{id}/runs"]);
-const VERSIONED: Place = Place::Routes(&[
+const RUN_LISTS: Responses = Responses::Routes(&["GET /runs", "GET /jobs/{id}/runs"]);
+const VERSIONED: Responses = Responses::Routes(&[
     "POST /jobs",
     "GET /jobs/{id}",
     "PUT /jobs/{id}",
@@ -34,7 +34,7 @@ const VERSIONED: Place = Place::Routes(&[
     "GET /calendars/{name}",
     "PUT /calendars/{name}",
 ]);
-const CREATING: Place = Place::Routes(&[
+const CREATING: Responses = Responses::Routes(&[
     "POST /jobs",
     "PUT /jobs/by-name/{name}",
     "POST /jobs/{id}/run",
@@ -46,35 +46,35 @@ const CREATING: Place = Place::Routes(&[
 const HEADERS: &[Header] = &[
     text("ETag", "The current version, for `If-Match`.", VERSIONED),
     text("Location", "The path of the new object, if the request has created one.", CREATING),
-    text("Idempotency-Replayed", "`true`: an earlier request with this key started the run.", Place::Routes(&["POST /jobs/{id}/run"])),
-    text("Link", "The next page, as `<PATH>; rel=\"next\"`. The last page has none.", Place::Pages),
-    number("X-Total-Count", "The number of rows on all pages.", Place::Routes(&["GET /jobs", "GET /jobs/{id}/timers"])),
-    text("X-Chrono-Flow-Source", "`ledger`: the database is down, so older records are missing.", Place::Reads),
-    text("X-Chrono-Flow-Stale", "`true`: no leader is known, so the response may be outdated.", Place::Reads),
+    text("Idempotency-Replayed", "`true`: an earlier request with this key started the run.", Responses::Routes(&["POST /jobs/{id}/run"])),
+    text("Link", "The next page, as `<PATH>; rel=\"next\"`. The last page has none.", Responses::Pages),
+    number("X-Total-Count", "The number of rows on all pages.", Responses::Routes(&["GET /jobs", "GET /jobs/{id}/timers"])),
+    text("X-Chrono-Flow-Source", "`ledger`: the database is down, so older records are missing.", Responses::Reads),
+    text("X-Chrono-Flow-Stale", "`true`: no leader is known, so the response may be outdated.", Responses::Reads),
     text("X-Chrono-Flow-Deleted-Up-To", "No run was found, and runs up to this time were deleted as old.", RUN_LISTS),
     text("X-Chrono-Flow-Searched-To", "The page stopped early, at the runs that were due at this time.", RUN_LISTS),
-    text("X-Chrono-Flow-Audit-Newest", "The newest record, as `LEDGER.NUMBER.HASH`.", Place::Routes(&["GET /audit"])),
-    text("WWW-Authenticate", "The kind of login: `Bearer`.", Place::Status(401)),
-    number("Retry-After", "The seconds to wait before a retry.", Place::Status(429)),
-    number("Retry-After", "The seconds to wait before a retry.", Place::Status(503)),
+    text("X-Chrono-Flow-Audit-Newest", "The newest record, as `LEDGER.NUMBER.HASH`.", Responses::Routes(&["GET /audit"])),
+    text("WWW-Authenticate", "The kind of login: `Bearer`.", Responses::Status(401)),
+    number("Retry-After", "The seconds to wait before a retry.", Responses::Status(429)),
+    number("Retry-After", "The seconds to wait before a retry.", Responses::Status(503)),
 ];
 
-const fn text(name: &'static str, about: &'static str, place: Place) -> Header {
+const fn text(name: &'static str, about: &'static str, place: Responses) -> Header {
     Header { name, kind: "string", about, place }
 }
 
-const fn number(name: &'static str, about: &'static str, place: Place) -> Header {
+const fn number(name: &'static str, about: &'static str, place: Responses) -> Header {
     Header { name, kind: "integer", about, place }
 }
 
-impl Place {
+impl Responses {
     fn includes(&self, route: &Route, status: u16) -> bool {
         match self {
-            Place::Status(own) => status == *own,
+            Responses::Status(own) => status == *own,
             _ if status >= 300 => false,
-            Place::Routes(routes) => routes.iter().any(|own| own.split_once(' ') == Some((route.method, route.pattern))),
-            Place::Pages => route.has_parameter(CURSOR),
-            Place::Reads => route.method == "GET" && route.permit.is_some(),
+            Responses::Routes(routes) => routes.iter().any(|own| own.split_once(' ') == Some((route.method, route.pattern))),
+            Responses::Pages => route.has_parameter(CURSOR),
+            Responses::Reads => route.method == "GET" && route.permit.is_some(),
         }
     }
 }

@@ -19,7 +19,7 @@ const EMPTY_IMPORT: &str = "an input of the import that wrote this had no jobs. 
 
 /// A position in a file.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Place {
+pub struct FilePosition {
     pub file: Arc<str>,
     /// The line, from 1. 0 stands for the whole file.
     pub line: usize,
@@ -27,13 +27,13 @@ pub struct Place {
     pub number: usize,
 }
 
-impl Place {
-    pub fn of_file(file: &str) -> Place {
-        Place { file: file.into(), line: 0, number: 0 }
+impl FilePosition {
+    pub fn of_file(file: &str) -> FilePosition {
+        FilePosition { file: file.into(), line: 0, number: 0 }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FilePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.line, self.number) {
             (0, _) => write!(f, "{}", self.file),
@@ -46,15 +46,15 @@ impl fmt::Display for Place {
 /// An object in a file: the whole file, a part between lines with `---`, or an item of a list.
 #[derive(Clone, Debug)]
 pub struct Document {
-    pub place: Place,
+    pub place: FilePosition,
     pub fields: Map<String, Value>,
     lines: Lines,
 }
 
 impl Document {
     /// The position of a field such as `retry.max_attempts` or `items[3].spec`. If it is missing, that of the nearest value around it.
-    pub fn place_of(&self, path: &str) -> Place {
-        Place { line: self.lines.find(path), ..self.place.clone() }
+    pub fn place_of(&self, path: &str) -> FilePosition {
+        FilePosition { line: self.lines.find(path), ..self.place.clone() }
     }
 }
 
@@ -63,11 +63,11 @@ impl Document {
 pub struct Documents {
     pub read: Vec<Document>,
     /// Invalid documents and files, with their errors.
-    pub broken: Vec<(Place, String)>,
+    pub broken: Vec<(FilePosition, String)>,
     /// Valid YAML that its author has probably not meant.
-    pub warnings: Vec<(Place, String)>,
+    pub warnings: Vec<(FilePosition, String)>,
     /// Files and imports without documents, with the reason. Their jobs may be missing by accident, so nothing may be pruned.
-    pub gaps: Vec<(Place, String)>,
+    pub gaps: Vec<(FilePosition, String)>,
     budget: Budget,
     /// A limit is reached, and `broken` says so.
     is_full: bool,
@@ -118,21 +118,21 @@ impl Documents {
 
     /// Adds the documents in one of several texts. A text without any is a gap.
     pub fn add_or_note_gap(&mut self, file: &str, text: &(impl AsText + ?Sized)) {
-        let (text, mut place, broken) = (text.as_text(), Place::of_file(file), self.broken.len());
+        let (text, mut place, broken) = (text.as_text(), FilePosition::of_file(file), self.broken.len());
         frame::split(&text, |line, piece| match piece {
             _ if self.is_full => {}
             Ok(piece) => self.add_piece(&text, piece, line, &mut place),
-            Err(why) => self.refuse(Place { line, number: 0, ..place.clone() }, why),
+            Err(why) => self.refuse(FilePosition { line, number: 0, ..place.clone() }, why),
         });
         if let Some(index) = text.lines().position(|line| line.trim_end() == frame::EMPTY) {
-            self.gaps.push((Place { line: index + 1, number: 0, ..place }, EMPTY_IMPORT.to_owned()));
+            self.gaps.push((FilePosition { line: index + 1, number: 0, ..place }, EMPTY_IMPORT.to_owned()));
         } else if place.number == 0 && self.broken.len() == broken && !self.is_full {
             self.gaps.push((place, "it contains no documents".to_owned()));
         }
     }
 
     /// `place` has the number of the last document.
-    fn add_piece(&mut self, text: &Text, piece: &str, line: usize, place: &mut Place) {
+    fn add_piece(&mut self, text: &Text, piece: &str, line: usize, place: &mut FilePosition) {
         let mut content = json::content(piece);
         // Directives stand before the `---` of their document.
         while content.starts_with("%YAML ") || content.starts_with("%TAG ") {
@@ -161,7 +161,7 @@ impl Documents {
         } else {
             as_yaml(&mut self.budget, &mut warnings).map(|read| nodes = read)
         };
-        self.warnings.extend(warnings.into_iter().map(|flaw| (Place { line: flaw.at.line, number: 0, ..place.clone() }, flaw.why)));
+        self.warnings.extend(warnings.into_iter().map(|flaw| (FilePosition { line: flaw.at.line, number: 0, ..place.clone() }, flaw.why)));
         for node in nodes.into_iter().map(Ok).chain(end.err().map(Err)) {
             if self.is_full {
                 return;
@@ -172,8 +172,8 @@ impl Documents {
         self.is_full |= self.budget.is_spent();
     }
 
-    fn add_node(&mut self, node: Result<Node, Flaw>, place: &Place) {
-        let at = |line: usize| Place { line, ..place.clone() };
+    fn add_node(&mut self, node: Result<Node, Flaw>, place: &FilePosition) {
+        let at = |line: usize| FilePosition { line, ..place.clone() };
         let Node { value, lines, .. } = match node.and_then(|mut node| node.flaw.take().map_or(Ok(node), |flaw| Err(*flaw))) {
             Ok(node) => node,
             Err(flaw) => return self.refuse(at(flaw.at.line), flaw.why),
@@ -191,7 +191,7 @@ impl Documents {
         }
     }
 
-    fn refuse(&mut self, place: Place, why: String) {
+    fn refuse(&mut self, place: FilePosition, why: String) {
         match self.broken.len() < BROKEN_MAX {
             true => self.broken.push((place, why)),
             false => self.give_up(place, &format!("more than {BROKEN_MAX} documents are not valid")),
@@ -199,7 +199,7 @@ impl Documents {
     }
 
     /// The error comes first, so that it is among those that are shown.
-    fn give_up(&mut self, place: Place, why: &str) {
+    fn give_up(&mut self, place: FilePosition, why: &str) {
         self.broken.insert(0, (place, format!("{why}, which is the limit. The rest of the input is not read")));
         self.is_full = true;
     }

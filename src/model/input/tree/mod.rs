@@ -21,5 +21,5 @@ mod tests;
 pub mod write;
 mod yaml;
 
-pub use documents::{Document, Documents, Place};
+pub use documents::{Document, Documents, FilePosition};
 pub use json::{BODY_VALUES_MAX, body};
