@@ -116,9 +116,9 @@ impl Context {
         Clock::new(self.now_to_show(), zone.unwrap_or(self.settings.time_zone.as_str()))
     }
 
-    /// The time for display. Decisions must use `engine.checked_now()`, which fails if the clock is not good.
+    /// The time for display. Decisions must use `engine.for_cluster().checked_now()`, which fails if the clock is not good.
     pub fn now_to_show(&self) -> UnixMs {
-        self.engine.now().unwrap_or_else(|_| {
+        self.engine.for_cluster().now().unwrap_or_else(|_| {
             let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or(Duration::ZERO);
             UnixMs(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
         })

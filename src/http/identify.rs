@@ -61,8 +61,8 @@ pub async fn by_token(context: &Context, text: &str, address: IpAddr) -> Result<
         return Err(refused("this is not a valid token. Check that you have copied all of it"));
     };
     let unknown = || refused("this token has expired, was revoked, or belongs to another cluster");
-    let own = context.engine.token(parts.id).await?.filter(|known| known.has_secret(parts.secret)).ok_or_else(unknown)?;
-    context.engine.note_token_use(parts.id, &own);
+    let own = context.engine.for_rights().token(parts.id).await?.filter(|known| known.has_secret(parts.secret)).ok_or_else(unknown)?;
+    context.engine.for_rights().note_token_use(parts.id, &own);
     if own.expires_at <= context.now_to_show() {
         if !own.is_session() {
             context.refusals.tell(format_args!("the token `{}` from {address} has expired at {}", own.name, own.expires_at));
@@ -86,13 +86,13 @@ pub async fn by_token(context: &Context, text: &str, address: IpAddr) -> Result<
 
 /// Identifies a program by an ID token from an identity provider.
 async fn by_id_token(context: &Context, text: &str, address: IpAddr) -> Result<Caller, Problem> {
-    let issuers = context.engine.issuers().await?;
+    let issuers = context.engine.for_rights().issuers().await?;
     let identity = context.providers.bearer(text, issuers.iter().map(Box::as_ref)).await.map_err(|trouble| match trouble {
         Trouble::Refused(why) => refused(&why),
         Trouble::Away(why) => Problem::unavailable(format!("can't check this ID token now: {why}")),
     })?;
     let expires_at = identity.claims.get("exp").and_then(Value::as_f64).map(|seconds| UnixMs::from_secs(seconds as i64));
-    Ok(Caller { expires_at, ..Caller::of_identity(context.engine.grants_of(&identity).await?, identity, address)? })
+    Ok(Caller { expires_at, ..Caller::of_identity(context.engine.for_rights().grants_of(&identity).await?, identity, address)? })
 }
 
 /// Whether the caller's token, session or identity is still valid.
@@ -101,7 +101,7 @@ pub async fn is_still_valid(context: &Context) -> Result<bool, Problem> {
     if let Some(identity) = &caller.identity {
         // ID tokens are valid for a few minutes. A caller may wait longer than that for a job.
         let is_over = caller.expires_at.is_some_and(|expires_at| context.now_to_show().since(expires_at) >= SESSION_MS);
-        let grants = context.engine.grants_of(identity).await?;
+        let grants = context.engine.for_rights().grants_of(identity).await?;
         return Ok(!is_over && Rights::of(grants) == caller.rights);
     }
     let Some(id) = &caller.token else { return Ok(true) };
@@ -113,7 +113,7 @@ pub async fn is_still_valid(context: &Context) -> Result<bool, Problem> {
 
 async fn valid_token(context: &Context, id: &str) -> Result<Option<Token>, Problem> {
     let now = context.now_to_show();
-    Ok(context.engine.token(id).await?.filter(|token| token.expires_at > now))
+    Ok(context.engine.for_rights().token(id).await?.filter(|token| token.expires_at > now))
 }
 
 /// The token in `Authorization`. Ignores other schemes, which are for proxies.

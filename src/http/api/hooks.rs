@@ -23,8 +23,8 @@ const RETRY_LIMITED_S: u32 = 60;
 
 /// `GET /hooks`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    let is_current = context.engine.catch_up().await;
-    let mut hooks = context.engine.hooks();
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let mut hooks = context.engine.for_hooks().hooks();
     complete(&context, &request.headers, &mut hooks).await;
     let mut response = reply::json(StatusCode::OK, &hooks)?;
     reply::mark(&mut response, is_current, false);
@@ -33,7 +33,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /hooks/{name}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let mut response = show(&context, &request.headers, StatusCode::OK, find(&context, request.path_value())?).await?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -71,11 +71,11 @@ pub async fn call(context: Arc<Context>, mut request: Request) -> Answer {
             StatusCode::SERVICE_UNAVAILABLE => CallResult::Unavailable,
             _ => CallResult::Unverified,
         };
-        context.engine.count_unread_call(request.path_value(), result.because(&problem.detail));
+        context.engine.for_hooks().count_unread_call(request.path_value(), result.because(&problem.detail));
     })?;
     let headers = request.headers.iter().map(|(name, value)| (name.to_string(), text_of(value))).collect();
     let call = Call { headers, key: request.query.one(HOOK_KEY)?.map(str::to_owned), body };
-    let answer = context.engine.call_hook(request.path_value(), &call).await.map_err(problem)?;
+    let answer = context.engine.for_hooks().call_hook(request.path_value(), &call).await.map_err(problem)?;
     reply::json(if answer.result == CallResult::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK }, &answer)
 }
 
@@ -100,27 +100,27 @@ fn problem(Refused { result, reason }: Refused) -> Problem {
 
 pub async fn save(context: &Context, typed: &str, NewHook { hook, key }: NewHook) -> Result<(StatusCode, HookInfo), Problem> {
     check_hook_name(typed, "name")?;
-    let name = context.engine.hook_to_change(typed).await?;
-    let is_new = context.engine.hook(&name).is_none();
+    let name = context.engine.for_hooks().hook_to_change(typed).await?;
+    let is_new = context.engine.for_hooks().hook(&name).is_none();
     let made = (is_new && key.key.is_none()).then(random_key).transpose()?;
-    context.engine.set_hook(&name, hook, key.key.as_deref().or(made.as_deref()), context.caller.requester(None)).await?;
+    context.engine.for_hooks().set_hook(&name, hook, key.key.as_deref().or(made.as_deref()), context.caller.requester(None)).await?;
     Ok((if is_new { StatusCode::CREATED } else { StatusCode::OK }, HookInfo { key: made, ..find(context, &name)? }))
 }
 
 pub async fn save_key(context: &Context, typed: &str, HookKey { key: given }: HookKey) -> Result<HookInfo, Problem> {
-    let name = context.engine.hook_to_change(typed).await?;
+    let name = context.engine.for_hooks().hook_to_change(typed).await?;
     let key = given.clone().map_or_else(random_key, Ok)?;
-    context.engine.set_hook_key(&find(context, &name)?, &key, context.caller.requester(None)).await?;
+    context.engine.for_hooks().set_hook_key(&find(context, &name)?, &key, context.caller.requester(None)).await?;
     Ok(HookInfo { key: given.is_none().then_some(key), ..find(context, &name)? })
 }
 
 pub async fn remove(context: &Context, typed: &str) -> Result<(), Problem> {
-    let hook = find(context, &context.engine.hook_to_delete(typed).await?)?;
-    Ok(context.engine.delete_hook(&hook.name, context.caller.requester(None)).await?)
+    let hook = find(context, &context.engine.for_hooks().hook_to_delete(typed).await?)?;
+    Ok(context.engine.for_hooks().delete_hook(&hook.name, context.caller.requester(None)).await?)
 }
 
 pub fn find(context: &Context, typed: &str) -> Result<HookInfo, Problem> {
-    let found = context.engine.hook(&context.engine.hook_meant(typed));
+    let found = context.engine.for_hooks().hook(&context.engine.for_hooks().hook_meant(typed));
     found.ok_or_else(|| Problem::new(ErrorCode::NoSuchHook, format!("there is no hook `{typed}`")))
 }
 
@@ -128,7 +128,7 @@ pub fn find(context: &Context, typed: &str) -> Result<HookInfo, Problem> {
 pub async fn complete(context: &Context, headers: &HeaderMap, hooks: &mut [HookInfo]) {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or("localhost");
     hooks.iter_mut().for_each(|hook| hook.url = context.hooks.url(host, &hook.name));
-    context.engine.add_calls(hooks).await;
+    context.engine.for_hooks().add_calls(hooks).await;
 }
 
 async fn show(context: &Context, headers: &HeaderMap, status: StatusCode, mut hook: HookInfo) -> Answer {

@@ -36,7 +36,8 @@ pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /runs/{run}/occurrence`
 pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
     let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
-    let own = context.engine.occurrences_with(run.id).await?.into_iter().find(|occurrence| occurrence.job_id == run.job_id);
+    let own =
+        context.engine.for_occurrences().occurrences_with(run.id).await?.into_iter().find(|occurrence| occurrence.job_id == run.job_id);
     let absent = || Problem::new(ErrorCode::NoOccurrence, "the flow that counts for this time has no run of this job");
     let (own, is_asked) = (own.ok_or_else(absent)?, request.query.boolean(REDONE)? == Some(true));
     reply::json(StatusCode::OK, &Occurrence { redone_by: own.redone_by.filter(|_| is_asked), ..own })
@@ -55,7 +56,7 @@ pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
         (None, Some(name)) => RepairRequest::RepeatOnly(vec![step_named(&context, &name, "only").await?]),
         (Some(_), Some(_)) => return Err(Misfit::value("only", "`from` too", "one of `from` and `only`").into()),
     };
-    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, repair, requester).await?)
+    reply::json(StatusCode::ACCEPTED, &context.engine.for_occurrences().repair(run, repair, requester).await?)
 }
 
 /// `POST /runs/{run}/mark-done`
@@ -64,19 +65,19 @@ pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
     let requester = context.caller.requester(request.key()?);
     let MarkDone { reason, values } = json::read(request.object_or_none().await?, &context.present())?;
     let mark = RepairRequest::MarkDone { steps: Vec::new(), reason, values };
-    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, mark, requester).await?)
+    reply::json(StatusCode::ACCEPTED, &context.engine.for_occurrences().repair(run, mark, requester).await?)
 }
 
 /// `POST /jobs/{id}/repeat-timers`
 pub async fn repeat_timers(context: Arc<Context>, mut request: Request) -> Answer {
     let job = request.job_id()?;
     let asked = json::read(request.object_or_none().await?, &context.present())?;
-    reply::json(StatusCode::ACCEPTED, &context.engine.repeat_timers(job, asked, context.caller.requester(None)).await?)
+    reply::json(StatusCode::ACCEPTED, &context.engine.for_occurrences().repeat_timers(job, asked, context.caller.requester(None)).await?)
 }
 
 /// `POST /jobs/{id}/dismiss-timers`
 pub async fn dismiss_timers(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.dismiss_timers(request.job_id()?, context.caller.requester(request.key()?)).await?;
+    context.engine.for_occurrences().dismiss_timers(request.job_id()?, context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -93,8 +94,8 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
         after: query.one(CURSOR)?.map(read_cursor).transpose()?,
         limit: query.limit()? as usize,
     };
-    let is_current = context.engine.catch_up().await;
-    let page = context.engine.occurrences(asked).await?;
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let page = context.engine.for_occurrences().occurrences(asked).await?;
     if job.is_some_and(|job| page.occurrences.is_empty() && !context.engine.job_existed(job)) {
         return Err(lookup::absent(is_current));
     }

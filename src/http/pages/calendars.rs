@@ -25,18 +25,18 @@ const TRIES_MAX: usize = 20;
 
 /// `GET /ui/calendars`: all calendars, or one `year` of one `calendar`, with the form of a `day`.
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let visit = Visit::of(&context, &request.headers);
     match request.query.one("calendar")? {
         Some(name) => show(visit, &*find(&context, name)?, &request.query, None).await,
-        None => visit.show("calendars", "Calendars", &calendars(&context.engine.calendars(), &visit.clock)),
+        None => visit.show("calendars", "Calendars", &calendars(&context.engine.for_calendars().calendars(), &visit.clock)),
     }
 }
 
 async fn show(visit: Visit<'_>, revision: &CalendarRevision, query: &Query, effects: Option<&CalendarEffects>) -> Answer {
     let (visit, name) = (visit.on(&revision.name), &revision.name);
     let (year, day) = place(&visit, query)?;
-    let all = visit.context.engine.calendar_jobs(name).await;
+    let all = visit.context.engine.for_calendars().calendar_jobs(name).await;
     let jobs: Vec<_> = all.iter().take(JOBS_SHOWN).filter_map(|(id, _)| visit.job(*id)).collect();
     let page = CalendarPage { revision, year, day, jobs: &jobs, job_count: all.len(), effects };
     visit.show("calendars", name, &calendar(&page, &visit.clock))
@@ -57,7 +57,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         return delete(&visit, name, form, &address).await;
     }
     for _ in 0..TRIES_MAX {
-        context.engine.catch_up().await;
+        context.engine.for_cluster().catch_up().await;
         let old = find(&context, name)?;
         let calendar = Some(edited(&context, &old.calendar, form)?);
         let change = CalendarChange { name: old.name.clone(), calendar, expected: Some(old.revision), is_dry_run: false };
@@ -78,7 +78,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
 
 /// None if the calendar does not have the expected revision.
 async fn set(context: &Context, change: CalendarChange) -> Result<Option<CalendarEffects>, Problem> {
-    match context.engine.set_calendar(change, context.caller.requester(None)).await.map_err(Problem::from) {
+    match context.engine.for_calendars().set_calendar(change, context.caller.requester(None)).await.map_err(Problem::from) {
         Err(problem) if problem.status == StatusCode::PRECONDITION_FAILED => Ok(None),
         result => result.map(Some),
     }
@@ -161,5 +161,5 @@ fn checked(context: &Context, object: Value) -> Result<Calendar, Problem> {
 
 fn find(context: &Context, name: &str) -> Result<Arc<CalendarRevision>, Problem> {
     let missing = || Problem::new(ErrorCode::NoSuchCalendar, format!("there is no calendar `{name}`"));
-    context.engine.calendar(name, None).ok_or_else(missing)
+    context.engine.for_calendars().calendar(name, None).ok_or_else(missing)
 }

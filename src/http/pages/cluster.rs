@@ -25,20 +25,20 @@ const INVITE_PAGE: &str = "/ui/cluster/invite";
 /// `GET /ui/cluster`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (visit, engine) = (Visit::of(&context, &request.headers), &context.engine);
-    let main = ui::cluster(&engine.cluster(), &engine.workers(), &visit.clock);
+    let main = ui::cluster(&engine.for_cluster().cluster(), &engine.for_workers().workers(), &visit.clock);
     visit.show("cluster", "Cluster", &main)
 }
 
 /// `GET /ui/cluster/invite`
 pub async fn invitations(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     show_invitations(&context, &request, None)
 }
 
 fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&str, &str, &[String])>) -> Answer {
     let visit = Visit::of(context, &request.headers);
     let invitations = invitations::listed(context);
-    let page = InvitePage { refusal: context.engine.cluster().no_invitations, invitations: &invitations, made };
+    let page = InvitePage { refusal: context.engine.for_cluster().cluster().no_invitations, invitations: &invitations, made };
     visit.show("cluster", "Invite a worker", &invite(&page, &visit.clock))
 }
 
@@ -59,7 +59,7 @@ pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answe
 
 /// `GET /ui/cluster/labels`
 pub async fn labels(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let worker = worker(&context, request.query.one("worker")?.unwrap_or_default())?;
     Visit::of(&context, &request.headers).show("cluster", "Labels of a worker", &ui::pages::cluster::labels::labels(&worker))
 }
@@ -73,15 +73,15 @@ pub async fn change_labels(context: Arc<Context>, request: Request) -> Answer {
         (_, name) => ("remove".into(), json!([name])),
     };
     let change = json::read(Map::from_iter([change]), &context.present())?;
-    context.engine.label_worker(WorkerId(worker.to_owned()), change, context.caller.requester(None)).await?;
+    context.engine.for_workers().label_worker(WorkerId(worker.to_owned()), change, context.caller.requester(None)).await?;
     Ok(reply::redirect(&ui::pages::cluster::labels::address(worker)))
 }
 
 /// `GET /ui/cluster/revoke`
 pub async fn confirm_revoking(context: Arc<Context>, request: Request) -> Answer {
     let worker = request.query.one("worker")?.unwrap_or_default().to_owned();
-    let has_joined = context.engine.invitations().iter().flat_map(|(_, joined)| joined).any(|known| known.0 == worker);
-    let is_member = has_joined || context.engine.workers().iter().any(|known| known.id.0 == worker && known.invited);
+    let has_joined = context.engine.for_workers().invitations().iter().flat_map(|(_, joined)| joined).any(|known| known.0 == worker);
+    let is_member = has_joined || context.engine.for_workers().workers().iter().any(|known| known.id.0 == worker && known.invited);
     if let Some(shared) = invitations::listed(&context).iter().find(|invitation| invitation.is_shared_by(&worker)) {
         return Visit::of(&context, &request.headers).show("cluster", "Revoke", &revoke_shared(&worker, &shared.worker));
     }
@@ -161,7 +161,7 @@ pub async fn confirm_forgiving(context: Arc<Context>, request: Request) -> Answe
 
 /// `GET /ui/cluster/resume`
 pub async fn confirm_resuming(context: Arc<Context>, request: Request) -> Answer {
-    if context.engine.hold().is_none() {
+    if context.engine.for_cluster().hold().is_none() {
         return Ok(reply::redirect(PAGE));
     }
     let question = Question {
@@ -191,27 +191,27 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     };
     let (engine, requester) = (&context.engine, context.caller.requester(None));
     match form.text("do") {
-        "drain" => engine.drain_worker(worker(), true, requester).await?,
-        "undrain" => engine.drain_worker(worker(), false, requester).await?,
-        "forget" => engine.forget_worker(worker(), requester).await?,
-        "revoke_only" => engine.revoke_only_worker(worker(), requester).await?,
+        "drain" => engine.for_workers().drain_worker(worker(), true, requester).await?,
+        "undrain" => engine.for_workers().drain_worker(worker(), false, requester).await?,
+        "forget" => engine.for_workers().forget_worker(worker(), requester).await?,
+        "revoke_only" => engine.for_workers().revoke_only_worker(worker(), requester).await?,
         "revoke" => {
-            engine.revoke_worker(worker(), requester).await?;
+            engine.for_workers().revoke_worker(worker(), requester).await?;
             return Ok(reply::redirect(INVITE_PAGE));
         }
         "add" => {
             let wish = json!({"id": member()?, "address": form.text("address")});
             let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default(), &context.present())?;
-            engine.add_member(id, address, requester).await?;
+            engine.for_cluster().add_member(id, address, requester).await?;
         }
-        "remove" => engine.remove_member(member()?, requester).await?,
-        "lead" => engine.transfer_leadership(Some(member()?), requester).await?,
+        "remove" => engine.for_cluster().remove_member(member()?, requester).await?,
+        "lead" => engine.for_cluster().transfer_leadership(Some(member()?), requester).await?,
         "forgive_clock" => {
             let until = form.text("until").parse().map_err(|_| Problem::malformed("the end of the wait is missing. Reload the page"))?;
-            engine.forgive_clock(until, requester).await?;
+            engine.for_cluster().forgive_clock(until, requester).await?;
         }
-        "resume" => drop(engine.resume(requester).await?),
-        "hand_over" => engine.transfer_leadership(None, requester).await?,
+        "resume" => drop(engine.for_cluster().resume(requester).await?),
+        "hand_over" => engine.for_cluster().transfer_leadership(None, requester).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }
     Ok(reply::redirect(PAGE))

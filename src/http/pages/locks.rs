@@ -16,9 +16,9 @@ use super::visit::Visit;
 
 /// `GET /ui/locks`: all locks, or one `lock`.
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let visit = Visit::of(&context, &request.headers);
-    let Some(name) = request.query.one("lock")? else { return visit.show("locks", "Locks", &locks(&context.engine.locks())) };
+    let Some(name) = request.query.one("lock")? else { return visit.show("locks", "Locks", &locks(&context.engine.for_flows().locks())) };
     let found = find(&context, name)?;
     let jobs: Vec<_> = found.jobs.iter().take(ROWS_SHOWN).filter_map(|name| context.engine.job_named(name)).collect();
     let visit = visit.on(&found.name);
@@ -28,7 +28,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 /// `POST /ui/locks`: changes or deletes a `lock`, or creates one with a `name`.
 pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let name = match (form.get("lock"), form.text("name")) {
         (Some(name), _) => find(&context, name)?.name,
         (None, name) if find(&context, name).is_ok() => {
@@ -41,12 +41,12 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         Some(_) => (None, "/ui/locks".to_owned()),
         None => (Some(json::read(fields, &context.present())?), lock_link(&name)),
     };
-    context.engine.set_lock(name, lock, context.caller.requester(None)).await?;
+    context.engine.for_flows().set_lock(name, lock, context.caller.requester(None)).await?;
     Ok(reply::redirect(&next))
 }
 
 fn find(context: &Context, typed: &str) -> Result<LockInfo, Problem> {
-    let name = context.engine.lock_meant(typed);
-    let found = context.engine.locks().into_iter().find(|lock| lock.name == name);
+    let name = context.engine.for_flows().lock_meant(typed);
+    let found = context.engine.for_flows().locks().into_iter().find(|lock| lock.name == name);
     found.ok_or_else(|| Problem::new(ErrorCode::NoSuchLock, format!("there is no lock `{name}`")))
 }

@@ -58,22 +58,24 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let audit = context.store.audit_of_run(id).await.unwrap_or_default();
     let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
     let (spec, job, of_instant) = (spec.as_ref(), job.as_ref(), &of_instant(&context, &run).await);
-    let occurrences = &context.engine.occurrences_with(id).await.unwrap_or_default();
-    let mut flow = if run.flow.is_some() { context.engine.flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
+    let occurrences = &context.engine.for_occurrences().occurrences_with(id).await.unwrap_or_default();
+    let mut flow = if run.flow.is_some() { context.engine.for_flows().flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
     if let Ok(Some(flow)) = &mut flow {
         flow.is_resumable = is_worth_resuming(flow, occurrences);
     }
     let flow = flow.as_ref().map(Option::as_ref).map_err(String::as_str);
     let is_resumable = flow.is_ok_and(|flow| flow.is_some_and(|flow| flow.is_resumable));
-    let today = &if is_resumable { context.engine.job_flow(run.job_id) } else { Default::default() };
-    let moved = job.zip(run.moved_from).and_then(|(job, from)| context.engine.agenda(job, None)?.marks().moves_from.get(&from).cloned());
+    let today = &if is_resumable { context.engine.for_flows().job_flow(run.job_id) } else { Default::default() };
+    let moved = job
+        .zip(run.moved_from)
+        .and_then(|(job, from)| context.engine.for_calendars().agenda(job, None)?.marks().moves_from.get(&from).cloned());
     let move_cause = moved.as_ref().map(|moved| moved.cause.as_str());
     // A row for several fires leads to the preview, which finds the missing ones.
     let only = if run.skipped_count > Some(1) { Only::All } else { Only::Missing };
     let gap = BackfillRequest { from: run.scheduled_at, until: run.scheduled_at + 1, only, parallel_max: 1, dry_run: true };
-    let is_open_to_backfill = run.state == RunState::Skipped && context.engine.would_backfill(run.job_id, gap).await;
+    let is_open_to_backfill = run.state == RunState::Skipped && context.engine.for_calendars().would_backfill(run.job_id, gap).await;
     let unmet = occurrences.iter().filter(|it| !it.verdict().is_success() && occurrences[0].result != OccurrenceResult::Failed);
-    let deadlines = unmet.filter_map(|it| context.engine.deadline(it.job_id));
+    let deadlines = unmet.filter_map(|it| context.engine.for_notifications().deadline(it.job_id));
     let page = RunPage {
         overdue: deadlines.filter(|it| it.state == DeadlineState::Overdue).collect(),
         run: &run,
@@ -107,7 +109,11 @@ async fn beside_manual(context: &Context, run: &Run) -> Option<String> {
         return waiting;
     }
     let (results, until) = (vec![OccurrenceResult::Open], Some(run.scheduled_at));
-    let open = context.engine.occurrences(OccurrenceQuery { results, until, limit, ..OccurrenceQuery::without_timers(run.job_id) }).await;
+    let open = context
+        .engine
+        .for_occurrences()
+        .occurrences(OccurrenceQuery { results, until, limit, ..OccurrenceQuery::without_timers(run.job_id) })
+        .await;
     let older = open.ok()?.occurrences.into_iter().find(|it| !it.is_manual && it.flow_id.is_some())?;
     Some(flow_still_open(older.due_at, older.run_id))
 }

@@ -72,7 +72,7 @@ async fn content(visit: &Visit<'_>, show: &str, filters: Filters<'_>, cursor: Op
         filters: Filters { job: job_shown.as_deref().unwrap_or(filters.job), ..filters },
         is_job_gone: selection.job_name.is_some(),
         choices: choices(context).await,
-        backfill: filters.backfill.parse().ok().and_then(|id| context.engine.backfill(RunId(id)).ok()),
+        backfill: filters.backfill.parse().ok().and_then(|id| context.engine.for_calendars().backfill(RunId(id)).ok()),
         since: selection.filter.since.filter(|_| !filters.since.is_empty()),
         until: selection.filter.until.filter(|_| !filters.until.is_empty()),
         is_continued: cursor.is_some(),
@@ -105,7 +105,7 @@ async fn list(
         next = fill(visit.context, selection, &mut found, next).await?;
         let flows = BTreeMap::from_iter(found.runs.iter().filter_map(|run| Some((run.flow.as_ref()?.id, (run.job_id, run.scheduled_at)))));
         if page.filters.job.is_empty() {
-            families = engine.families_at(&Vec::from_iter(flows.into_values())).await?;
+            families = engine.for_occurrences().families_at(&Vec::from_iter(flows.into_values())).await?;
         }
     }
     // A retry stands directly above its failed attempt, unless it is filtered out or on the previous page.
@@ -181,7 +181,7 @@ async fn choices(context: &Context) -> Choices {
     let mut choices = Choices {
         jobs: jobs.iter().map(|job| job.spec.name.to_string()).collect(),
         folders: engine.folders().await.unwrap_or_default().into_iter().map(|folder| folder.path).collect(),
-        workers: engine.workers().into_iter().filter(|_| engine.inspects_any()).map(|worker| worker.id.0).collect(),
+        workers: engine.for_workers().workers().into_iter().filter(|_| engine.inspects_any()).map(|worker| worker.id.0).collect(),
     };
     choices.jobs.sort_unstable();
     choices.workers.sort_unstable();

@@ -36,14 +36,19 @@ struct Shown {
 
 /// `GET /ui/targets`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let wanted = request.query.one("target")?.unwrap_or_default();
-    let known =
-        context.engine.notifications().targets.into_iter().find(|(name, target, _)| name == wanted && context.engine.manages(target));
+    let known = context
+        .engine
+        .for_notifications()
+        .notifications()
+        .targets
+        .into_iter()
+        .find(|(name, target, _)| name == wanted && context.engine.for_notifications().manages(target));
     let shown = match known {
         Some((name, draft, _)) => {
             let news = no_topic(&draft).map(|warning| (false, warning.to_string()));
-            let warnings = context.engine.open_secrets_of(&draft).await;
+            let warnings = context.engine.for_secrets().open_secrets_of(&draft).await;
             Shown { name, draft: draft.without_secrets(), news, has_key: false, warnings }
         }
         None => Shown { news: (!wanted.is_empty()).then(|| (false, format!("There is no target `{wanted}`."))), ..Shown::default() },
@@ -52,7 +57,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 }
 
 fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &Shown) -> Answer {
-    let all = context.engine.notifications();
+    let all = context.engine.for_notifications().notifications();
     let visible: Vec<_> = all.targets.into_iter().map(|(name, target, standing)| (name, target.without_secrets(), standing)).collect();
     let page = TargetsPage {
         targets: &visible,
@@ -70,7 +75,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &S
 /// `POST /ui/targets`: tests, deletes or saves a target, or saves the rules for all jobs.
 pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     if !form.text("delete").is_empty() {
         return delete(&context, &request.headers, form.text("delete"), form.text("force") == "yes").await;
     }
@@ -82,7 +87,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         ("", "") => save(&context, form).await,
         ("", _) => announce(&context, form).await.map(|()| None),
         (name, _) => {
-            let news = match context.engine.test_target(name, context.caller.requester(None)).await {
+            let news = match context.engine.for_notifications().test_target(name, context.caller.requester(None)).await {
                 Ok(()) => (true, format!("The target `{name}` has accepted the message.")),
                 Err(refusal @ EngineError::Forbidden(_)) => return Err(refusal.into()),
                 Err(error) => (false, error.to_string()),
@@ -90,8 +95,14 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
             return show(&context, &request, StatusCode::OK, &Shown { news: Some(news), ..Shown::default() });
         }
     };
-    let saved = context.engine.notifications().targets.into_iter().find(|(name, ..)| outcome.is_ok() && name == form.text("name"));
-    let warnings = if let Some((_, target, _)) = &saved { context.engine.open_secrets_of(target).await } else { Vec::new() };
+    let saved = context
+        .engine
+        .for_notifications()
+        .notifications()
+        .targets
+        .into_iter()
+        .find(|(name, ..)| outcome.is_ok() && name == form.text("name"));
+    let warnings = if let Some((_, target, _)) = &saved { context.engine.for_secrets().open_secrets_of(target).await } else { Vec::new() };
     let has_warning = !warnings.is_empty() || saved.is_some_and(|(_, target, _)| of_target(&target).is_some());
     match outcome {
         // The page of the target has its warning.
@@ -112,7 +123,8 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
 /// Whether the form would replace another target than the one that it shows.
 fn is_taken(context: &Context, form: &Form) -> bool {
     let name = form.text("name");
-    form.all("edits").any(|edited| edited != name) && context.engine.notifications().targets.iter().any(|(known, ..)| known == name)
+    form.all("edits").any(|edited| edited != name)
+        && context.engine.for_notifications().notifications().targets.iter().any(|(known, ..)| known == name)
 }
 
 /// Asks first if something names the target.
@@ -161,7 +173,7 @@ fn read_target(context: &Context, form: &Form) -> Result<Target, Problem> {
 }
 
 async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
-    let old = context.engine.notifications().announcements;
+    let old = context.engine.for_notifications().notifications().announcements;
     let ticked = |name| form.all(name).collect::<Vec<_>>();
     let mut notify =
         filled(form, &["after_failures", "late_after_s", "long_running_after_s", "overdue_after_s", "remind_after_s", "finish_by"]);
@@ -180,7 +192,11 @@ async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
     if old.notify.on.is_none() && new.notify.on == Some(usual_events(&new.notify)) {
         new.notify.on = None;
     }
-    context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None)).await?;
+    context
+        .engine
+        .for_notifications()
+        .change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None))
+        .await?;
     Ok(())
 }
 

@@ -100,7 +100,7 @@ impl<'a> Visit<'a> {
         let caller = &self.context.caller;
         let who = caller.is_session.then_some(&*caller.name);
         let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.over_all().has(Permit::Inspect));
-        let (zone_choice, hold) = (&self.zone_choice, self.context.engine.hold());
+        let (zone_choice, hold) = (&self.zone_choice, self.context.engine.for_cluster().hold());
         let frame = Frame {
             title,
             page,

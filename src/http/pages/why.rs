@@ -55,7 +55,7 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     // A step has no run if its root was skipped.
     if at.is_empty() && !job.spec.after.is_empty() {
         let last = OccurrenceQuery { job: Some(job.id), limit: 1, ..OccurrenceQuery::default() };
-        newest = newest.max(visit.context.engine.occurrences(last).await?.occurrences.first().map(|it| it.due_at));
+        newest = newest.max(visit.context.engine.for_occurrences().occurrences(last).await?.occurrences.first().map(|it| it.due_at));
     }
     let instant = if at.is_empty() { Ok(newest.unwrap_or(visit.now())) } else { query::instant(at, &visit.clock.present()) };
     let instant = match instant {

@@ -19,14 +19,14 @@ use super::current;
 
 /// `GET /backfills`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
-    let is_current = context.engine.catch_up().await;
-    current(&context.engine.backfills(None), is_current)
+    let is_current = context.engine.for_cluster().catch_up().await;
+    current(&context.engine.for_calendars().backfills(None), is_current)
 }
 
 /// `GET /jobs/{id}/backfills`
 pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
-    current(&context.engine.backfills(Some(job.id)), is_current)
+    current(&context.engine.for_calendars().backfills(Some(job.id)), is_current)
 }
 
 /// `POST /jobs/{id}/backfills`
@@ -42,9 +42,9 @@ pub async fn start(context: Arc<Context>, mut request: Request) -> Answer {
     }
     let asked: BackfillRequest = json::read(body, &present)?;
     if asked.dry_run {
-        return reply::json(StatusCode::OK, &context.engine.preview_backfill(job.id, asked).await?);
+        return reply::json(StatusCode::OK, &context.engine.for_calendars().preview_backfill(job.id, asked).await?);
     }
-    let backfill = context.engine.start_backfill(job.id, asked, requester).await?;
+    let backfill = context.engine.for_calendars().start_backfill(job.id, asked, requester).await?;
     let mut response = reply::json(StatusCode::CREATED, &backfill)?;
     reply::set(&mut response, LOCATION, &format!("/backfills/{}", backfill.id));
     Ok(response)
@@ -52,9 +52,9 @@ pub async fn start(context: Arc<Context>, mut request: Request) -> Answer {
 
 /// `GET /backfills/{backfill}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let (id, is_current) = (id(&request)?, context.engine.catch_up().await);
+    let (id, is_current) = (id(&request)?, context.engine.for_cluster().catch_up().await);
     let unsure = || EngineError::NoLeader("this controller can't tell whether the backfill exists".into());
-    current(&context.engine.backfill(id).map_err(|absent| if is_current { absent } else { unsure() })?, is_current)
+    current(&context.engine.for_calendars().backfill(id).map_err(|absent| if is_current { absent } else { unsure() })?, is_current)
 }
 
 /// `POST /backfills/{backfill}/pause`
@@ -75,7 +75,7 @@ pub async fn cancel(context: Arc<Context>, request: Request) -> Answer {
 async fn steer(context: &Context, mut request: Request, action: BackfillAction) -> Answer {
     request.no_body().await?;
     let (id, requester) = (id(&request)?, context.caller.requester(request.key()?));
-    reply::json(StatusCode::OK, &context.engine.steer_backfill(id, action, requester).await?)
+    reply::json(StatusCode::OK, &context.engine.for_calendars().steer_backfill(id, action, requester).await?)
 }
 
 fn id(request: &Request) -> Result<RunId, EngineError> {

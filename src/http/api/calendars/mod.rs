@@ -23,15 +23,18 @@ use chrono_flow_model::{Calendar, CalendarRevision, Misfit, Revision, form};
 
 /// `GET /calendars`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
-    let is_current = context.engine.catch_up().await;
-    current(&context.engine.calendars().iter().map(|stored| CalendarView::new(stored, None)).collect::<Vec<_>>(), is_current)
+    let is_current = context.engine.for_cluster().catch_up().await;
+    current(
+        &context.engine.for_calendars().calendars().iter().map(|stored| CalendarView::new(stored, None)).collect::<Vec<_>>(),
+        is_current,
+    )
 }
 
 /// `GET /calendars/{name}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (name, at) = (request.path_value(), request.query.instant(CALENDAR_AT, &context.present())?);
-    let is_current = context.engine.catch_up().await;
-    let stored = context.engine.calendar(name, at).ok_or_else(|| absent(&context, name, is_current))?;
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let stored = context.engine.for_calendars().calendar(name, at).ok_or_else(|| absent(&context, name, is_current))?;
     let mut response = current(&view(&context, &stored).await, is_current)?;
     reply::set(&mut response, ETAG, &format!("\"{}\"", stored.revision));
     Ok(response)
@@ -72,8 +75,8 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
 /// Makes a change if the conditions of the client hold. A repeated request has already passed them.
 async fn change(context: &Context, request: Request, mut change: CalendarChange) -> Result<CalendarEffects, Problem> {
     let (wanted, unwanted, requester) = (request.if_match()?, request.if_none_match()?, context.caller.requester(request.key()?));
-    let is_current = context.engine.catch_up().await;
-    let revision = context.engine.calendar(&change.name, None).map(|stored| stored.revision);
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let revision = context.engine.for_calendars().calendar(&change.name, None).map(|stored| stored.revision);
     let (matches, number) = (|tags: &Tags| tags.matches(revision), revision.unwrap_or(0));
     let holds = wanted.iter().all(matches) && !unwanted.iter().any(matches) && change.expected.is_none_or(|seen| seen == number);
     if !context.engine.is_repeated(&requester) {
@@ -84,14 +87,17 @@ async fn change(context: &Context, request: Request, mut change: CalendarChange)
         }
     }
     change.expected = change.expected.or(wanted.or(unwanted).map(|_| number));
-    context.engine.set_calendar(change, requester).await.map_err(|error| match error {
+    context.engine.for_calendars().set_calendar(change, requester).await.map_err(|error| match error {
         EngineError::Stale { current } => stale(current),
         other => other.into(),
     })
 }
 
 async fn view(context: &Context, stored: &CalendarRevision) -> CalendarView {
-    CalendarView::new(stored, Some(context.engine.calendar_jobs(&stored.name).await.into_iter().map(|(_, name)| name).collect()))
+    CalendarView::new(
+        stored,
+        Some(context.engine.for_calendars().calendar_jobs(&stored.name).await.into_iter().map(|(_, name)| name).collect()),
+    )
 }
 
 /// A response that says if it may be outdated.
@@ -103,7 +109,7 @@ fn current(body: &impl serde::Serialize, is_current: bool) -> Answer {
 
 fn absent(context: &Context, name: &str, is_current: bool) -> Problem {
     let unsure = || EngineError::NoLeader("this controller may not know the newest calendars".into());
-    Problem::from(if is_current { context.engine.no_such_calendar(name).into() } else { unsure() })
+    Problem::from(if is_current { context.engine.for_calendars().no_such_calendar(name).into() } else { unsure() })
 }
 
 fn stale(current: Revision) -> Problem {

@@ -19,7 +19,7 @@ use chrono_flow_model::time::SECOND_MS;
 /// `GET /jobs/{id}/skips`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
-    super::current(&context.engine.skips(&job, context.now_to_show()), is_current)
+    super::current(&context.engine.for_calendars().skips(&job, context.now_to_show()), is_current)
 }
 
 /// `POST /jobs/{id}/skips`
@@ -27,7 +27,7 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let (body, requester) = (request.object_or_none().await?, context.caller.requester(request.key()?));
     let (job, _) = lookup::load(&context, request.job_id()?).await?;
     let SkipRequest { at } = json::read(body, &Reading { time_zone: &job.spec.time_zone, ..context.reading() }.present())?;
-    reply::json(StatusCode::CREATED, &context.engine.skip(job.id, at, false, requester).await?)
+    reply::json(StatusCode::CREATED, &context.engine.for_calendars().skip(job.id, at, false, requester).await?)
 }
 
 /// `DELETE /jobs/{id}/skips/{at}`
@@ -39,10 +39,17 @@ pub async fn undo(context: Arc<Context>, mut request: Request) -> Answer {
     let typed = typed.transpose().map_err(|why| Problem::invalid_parameter("at", format!("`at`: {why}")))?;
     // People don't type the milliseconds of `@every`.
     let at = typed.map(|at| {
-        context.engine.skips(&job, at - 1).first().map(|skip| skip.at).filter(|due| due.0 - due.0 % SECOND_MS == at.0).unwrap_or(at)
+        context
+            .engine
+            .for_calendars()
+            .skips(&job, at - 1)
+            .first()
+            .map(|skip| skip.at)
+            .filter(|due| due.0 - due.0 % SECOND_MS == at.0)
+            .unwrap_or(at)
     });
     let is_repeated = context.engine.is_repeated(&requester);
-    match context.engine.skip(job.id, at, true, requester).await.map_err(Problem::from) {
+    match context.engine.for_calendars().skip(job.id, at, true, requester).await.map_err(Problem::from) {
         Err(problem) if !(is_repeated && problem.is(ErrorCode::NoSuchSkip)) => Err(problem),
         _ => Ok(reply::empty(StatusCode::NO_CONTENT)),
     }

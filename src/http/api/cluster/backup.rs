@@ -32,7 +32,7 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     let has_output = request.query.boolean(WITH_OUTPUT)?.unwrap_or(true);
     let place = context.backups.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::crowded(ErrorCode::Busy, "the server is already sending as many backups as it may"))?;
-    let start = context.engine.begin_backup(context.caller.requester(None)).await?;
+    let start = context.engine.for_cluster().begin_backup(context.caller.requester(None)).await?;
     let git_commit = commit::own().map(|commit| commit.to_string());
     let head = Head {
         version: env!("CARGO_PKG_VERSION").into(),
@@ -70,7 +70,7 @@ fn unfinished(context: &Context, backfills: Vec<Backfill>) -> Vec<Unfinished> {
     let open = backfills.into_iter().filter(|it| matches!(it.state, BackfillState::Running | BackfillState::Paused));
     let backfills =
         open.map(|it| Unfinished::Backfill { job: it.job_name, from: it.cursor, until: it.until, only: it.only, failed: it.failed });
-    let behind = context.engine.notifications().targets.into_iter().filter(|(_, _, state)| state.waiting > 0);
+    let behind = context.engine.for_notifications().notifications().targets.into_iter().filter(|(_, _, state)| state.waiting > 0);
     backfills.chain(behind.map(|(target, _, state)| Unfinished::Messages { target, count: state.waiting })).collect()
 }
 
@@ -82,13 +82,13 @@ async fn send(context: &Context, head: &Head, sender: &mpsc::Sender<io::Result<B
     put(first).await?;
     let engine = &context.engine;
     if !engine.policies(None).is_empty()
-        || engine.tokens().iter().any(|(_, token)| token.is_from_owner())
-        || engine.notifications().targets.iter().any(|(_, target, _)| target.owner.is_some())
+        || engine.for_rights().tokens().iter().any(|(_, token)| token.is_from_owner())
+        || engine.for_notifications().notifications().targets.iter().any(|(_, target, _)| target.owner.is_some())
     {
         put(writer.limits_of_teams()).await?;
     }
     let (dump, mut batches) = Dump::new(head.has_output);
-    let reading = async { Ok(context.engine.dump(dump).await.map_err(|error| error.to_string())) };
+    let reading = async { Ok(context.engine.for_cluster().dump(dump).await.map_err(|error| error.to_string())) };
     let writing = async {
         while let Some(batch) = batches.recv().await {
             put(writer.rows(batch)).await?;
@@ -105,6 +105,6 @@ async fn send(context: &Context, head: &Head, sender: &mpsc::Sender<io::Result<B
 
 /// `POST /cluster/resume`
 pub async fn resume(context: Arc<Context>, _: Request) -> Answer {
-    let effective_from = context.engine.resume(context.caller.requester(None)).await?;
+    let effective_from = context.engine.for_cluster().resume(context.caller.requester(None)).await?;
     reply::json(StatusCode::OK, &Resumed { effective_from })
 }

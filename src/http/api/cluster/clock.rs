@@ -18,9 +18,9 @@ use chrono_flow_store::RunFilter;
 const RUNS_MAX: u32 = 1_000;
 
 pub async fn wait(context: &Context) -> Result<ClockWaitView, Problem> {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let now = context.now_to_show();
-    let Some(wait) = context.engine.clock_wait() else {
+    let Some(wait) = context.engine.for_cluster().clock_wait() else {
         return Ok(ClockWaitView { now, until: None, jobs: 0, runs: Vec::new(), is_complete: true });
     };
     let filter = RunFilter { states: RunState::launched(), since: Some(now), ..RunFilter::default() };
@@ -40,6 +40,6 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
 /// `POST /cluster/forgive-clock`
 pub async fn forgive(context: Arc<Context>, mut request: Request) -> Answer {
     let ForgiveClock { until } = json::read(request.object().await?, &context.present())?;
-    context.engine.forgive_clock(until, context.caller.requester(request.key()?)).await?;
-    reply::json(StatusCode::OK, &context.engine.cluster())
+    context.engine.for_cluster().forgive_clock(until, context.caller.requester(request.key()?)).await?;
+    reply::json(StatusCode::OK, &context.engine.for_cluster().cluster())
 }

@@ -42,7 +42,7 @@ pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
 /// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
 pub async fn ready(context: Arc<Context>, request: Request) -> Answer {
     let needs_worker = request.query.boolean(NEEDS_WORKER)?;
-    let readiness = context.engine.readiness(needs_worker.unwrap_or_else(|| Old::Readyz.is_on()));
+    let readiness = context.engine.for_cluster().readiness(needs_worker.unwrap_or_else(|| Old::Readyz.is_on()));
     if readiness.is_ready {
         let mut warnings: Vec<String> = readiness.troubles.iter().map(|trouble| trouble.summary.clone()).collect();
         if readiness.lacks_worker && needs_worker.is_none() {

@@ -22,15 +22,15 @@ const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
 
 /// `GET /invitations`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     reply::json(StatusCode::OK, &listed(&context))
 }
 
 pub fn listed(context: &Context) -> Vec<ListedInvitation> {
     let now = context.now_to_show();
-    let authorities = context.engine.authorities();
+    let authorities = context.engine.for_workers().authorities();
     let view = |(invitation, joined)| ListedInvitation::new(invitation, joined, &authorities, now);
-    let mut views: Vec<ListedInvitation> = context.engine.invitations().into_iter().map(view).collect();
+    let mut views: Vec<ListedInvitation> = context.engine.for_workers().invitations().into_iter().map(view).collect();
     views.sort_by_key(|view| (view.worker.clone(), view.expires_at));
     views
 }
@@ -48,7 +48,7 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
         let allowed = "the --node-id of a worker, or the start of it and `*`";
         return Err(Misfit::value("worker", format!("`{worker}`"), allowed).into());
     }
-    let now = context.engine.checked_now().await?;
+    let now = context.engine.for_cluster().checked_now().await?;
     let expires_at = expires_at.unwrap_or(now + EXPIRES_MS_DEFAULT);
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
@@ -58,8 +58,8 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
     }
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at, stay, ..Invitation::default() };
-    let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;
-    let members = || context.engine.cluster().members.into_iter().map(|member| member.address).collect();
+    let invitation = context.engine.for_workers().invite_worker(invitation, context.caller.requester(None)).await?;
+    let members = || context.engine.for_cluster().cluster().members.into_iter().map(|member| member.address).collect();
     let controllers = Directions::of(&invitation).map_or_else(members, |directions| directions.controllers);
     Ok(InvitationView { worker, invitation, expires_at, controllers })
 }
@@ -69,8 +69,8 @@ pub async fn revoke(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     let (worker, requester) = (WorkerId(request.path_value().to_owned()), context.caller.requester(None));
     match request.query.boolean(KEEP_INVITATION)? {
-        Some(true) => context.engine.revoke_only_worker(worker, requester).await?,
-        _ => context.engine.revoke_worker(worker, requester).await?,
+        Some(true) => context.engine.for_workers().revoke_only_worker(worker, requester).await?,
+        _ => context.engine.for_workers().revoke_worker(worker, requester).await?,
     }
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }

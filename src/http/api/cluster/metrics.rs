@@ -24,15 +24,15 @@ const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub async fn read(context: Arc<Context>, _: Request) -> Answer {
     // Creates all counters, so that those without events are 0.
     metrics::start();
-    let measures = context.engine.measure(context.settings.metrics_jobs_max).await;
+    let measures = context.engine.for_cluster().measure(context.settings.metrics_jobs_max).await;
     // The counters and the queues add up the runs of all folders.
     let sees_all = context.caller.rights.over_all().has(Permit::Inspect);
     let gauges = Gauges::default();
     let told = gauges
         .process()
         .and_then(|()| if sees_all { super::usage::register(&gauges.0) } else { Ok(()) })
-        .and_then(|()| gauges.cluster(&context.engine.cluster(), &measures))
-        .and_then(|()| gauges.workers(&context.engine.workers()))
+        .and_then(|()| gauges.cluster(&context.engine.for_cluster().cluster(), &measures))
+        .and_then(|()| gauges.workers(&context.engine.for_workers().workers()))
         .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
         .and_then(|()| gauges.locks(&measures.locks))
         .and_then(|()| if measures.is_leader { gauges.policies(&context.engine.policies(None)) } else { Ok(()) })
@@ -164,10 +164,10 @@ impl Gauges {
     }
 
     fn timers(&self, context: &Context) -> Registered {
-        let mut queues = context.engine.timer_queues(None);
+        let mut queues = context.engine.for_timers().timer_queues(None);
         let size = |queue: &TimerQueueView| (queue.timers + queue.deliveries) as f64;
         self.one("chrono_flow_timers", "Timers and deliveries that have not ended.", queues.iter().fold(0.0, |sum, it| sum + size(it)))?;
-        if let Some(count) = context.engine.timer_memory() {
+        if let Some(count) = context.engine.for_timers().timer_memory() {
             self.one(
                 "chrono_flow_timers_remembered",
                 "Ended timers, deliveries and requests that are kept to detect repeats.",

@@ -17,9 +17,9 @@ use chrono_flow_model::{ErrorCode, Misfit, WorkerId, WorkerInfo};
 
 /// `GET /workers`
 pub async fn workers(context: Arc<Context>, _: Request) -> Answer {
-    let mut response = reply::json(StatusCode::OK, &context.engine.workers())?;
+    let mut response = reply::json(StatusCode::OK, &context.engine.for_workers().workers())?;
     // Only a leader renews leases, and ends the sessions of silent workers.
-    reply::mark(&mut response, context.engine.cluster().leader.is_some(), false);
+    reply::mark(&mut response, context.engine.for_cluster().cluster().leader.is_some(), false);
     Ok(response)
 }
 
@@ -35,7 +35,11 @@ pub async fn undrain_worker(context: Arc<Context>, request: Request) -> Answer {
 
 async fn set_drained(context: Arc<Context>, mut request: Request, is_drained: bool) -> Answer {
     request.no_body().await?;
-    context.engine.drain_worker(WorkerId(request.path_value().to_owned()), is_drained, context.caller.requester(request.key()?)).await?;
+    context
+        .engine
+        .for_workers()
+        .drain_worker(WorkerId(request.path_value().to_owned()), is_drained, context.caller.requester(request.key()?))
+        .await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -46,31 +50,31 @@ pub async fn label_worker(context: Arc<Context>, mut request: Request) -> Answer
         return Err(Misfit::value("remove", format!("`{name}`"), "names of labels that are not also set, without `=` and a value").into());
     }
     let name = request.path_value();
-    context.engine.label_worker(WorkerId(name.to_owned()), change, context.caller.requester(None)).await?;
+    context.engine.for_workers().label_worker(WorkerId(name.to_owned()), change, context.caller.requester(None)).await?;
     reply::json(StatusCode::OK, &worker(&context, name)?)
 }
 
 pub fn worker(context: &Context, name: &str) -> Result<WorkerInfo, EngineError> {
-    context.engine.workers().into_iter().find(|worker| worker.id.0 == name).ok_or(EngineError::NoSuchWorker)
+    context.engine.for_workers().workers().into_iter().find(|worker| worker.id.0 == name).ok_or(EngineError::NoSuchWorker)
 }
 
 /// `DELETE /workers/{name}`: declares the worker as lost for good. Refused while it may be alive.
 pub async fn forget_worker(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    context.engine.forget_worker(WorkerId(request.path_value().to_owned()), context.caller.requester(request.key()?)).await?;
+    context.engine.for_workers().forget_worker(WorkerId(request.path_value().to_owned()), context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 /// `GET /cluster`
 pub async fn cluster(context: Arc<Context>, _: Request) -> Answer {
-    reply::json(StatusCode::OK, &context.engine.cluster())
+    reply::json(StatusCode::OK, &context.engine.for_cluster().cluster())
 }
 
 /// `POST /cluster/members`: returns when the new member is a voter. Returns 503 if it has not caught up in time, and the client may retry.
 pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
     let NewMember { id, address } = json::read(request.object().await?, &context.present())?;
-    context.engine.add_member(id, address, context.caller.requester(request.key()?)).await?;
-    let mut response = reply::json(StatusCode::CREATED, &context.engine.cluster())?;
+    context.engine.for_cluster().add_member(id, address, context.caller.requester(request.key()?)).await?;
+    let mut response = reply::json(StatusCode::CREATED, &context.engine.for_cluster().cluster())?;
     reply::set(&mut response, LOCATION, "/cluster");
     Ok(response)
 }
@@ -80,13 +84,13 @@ pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answe
     let id = request.path_value().parse().ok().filter(|id| *id >= 1);
     let id = id.ok_or_else(|| Problem::new(ErrorCode::NoSuchMember, "the id of a controller must be a whole number from 1"))?;
     request.no_body().await?;
-    context.engine.remove_member(id, context.caller.requester(request.key()?)).await?;
+    context.engine.for_cluster().remove_member(id, context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 /// `POST /cluster/transfer`: transfers the leadership to the member `to`, or to the most up-to-date voter.
 pub async fn transfer(context: Arc<Context>, mut request: Request) -> Answer {
     let Transfer { to } = json::read(request.object_or_none().await?, &context.present())?;
-    context.engine.transfer_leadership(to, context.caller.requester(request.key()?)).await?;
-    reply::json(StatusCode::OK, &context.engine.cluster())
+    context.engine.for_cluster().transfer_leadership(to, context.caller.requester(request.key()?)).await?;
+    reply::json(StatusCode::OK, &context.engine.for_cluster().cluster())
 }

@@ -20,10 +20,12 @@ use chrono_flow_model::{JobId, Warning};
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
     let may_warn = jobs.iter().any(|job| ["env", "http", "container", "parameters"].iter().any(|field| job.contains_key(*field)))
-        || context.engine.workers().iter().any(|worker| worker.only_containers);
+        || context.engine.for_workers().workers().iter().any(|worker| worker.only_containers);
     let warnings = |id| {
         let job = may_warn.then(|| context.engine.job(id)).into_iter().flatten();
-        job.flat_map(|job| [lookup::warnings::of_workers(&context, &job.spec), context.engine.warnings_after(None, job.id)].concat())
+        job.flat_map(|job| {
+            [lookup::warnings::of_workers(&context, &job.spec), context.engine.for_job_changes().warnings_after(None, job.id)].concat()
+        })
     };
     let result = |created: Result<JobId, Problem>| match created {
         Ok(id) => BatchResult { id: Some(id), error: None, warnings: warnings(id).collect() },
@@ -35,7 +37,7 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
 
 pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
     let jobs = read_jobs(&context, &mut request).await?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let mut changes = Vec::new();
     let mut parsed = Vec::new();
     for job in jobs {
@@ -43,7 +45,7 @@ pub async fn check(context: Arc<Context>, mut request: Request) -> Answer {
         let spec = job_json::parse(&job, current.as_ref(), context.reading());
         parsed.push(spec.map(|spec| changes.push(JobChange::PutByName { expected: None, spec })));
     }
-    let mut allowed = context.engine.allow_all(changes).await.into_iter();
+    let mut allowed = context.engine.for_job_changes().allow_all(changes).await.into_iter();
     let mut answer = BatchWarnings { results: Vec::new(), errors: Vec::new() };
     for parsed in parsed {
         let job = parsed.and_then(|()| Ok(allowed.next().unwrap_or(Err(EngineError::NoSuchJob))?));
@@ -87,7 +89,7 @@ pub async fn create_all(
         let requester = context.caller.requester(key.as_ref().map(|key| format!("{key} {place}")));
         parsed.push(spec.map(|spec| valid.push((spec, requester))));
     }
-    let mut created = context.engine.create_all(valid).await?.into_iter();
+    let mut created = context.engine.for_job_changes().create_all(valid).await?.into_iter();
     let mut next = || match created.next().unwrap_or(Err(EngineError::NoSuchJob)) {
         // As for `If-None-Match: *`.
         Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),

@@ -40,7 +40,7 @@ const PATCH_NAMES_MAX: u32 = 250;
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
     let filter = JobFilter { folder: lookup::folder(&context, query).await?, ..filter(&context, query).await? };
-    let (limit, is_current) = (query.limit()?, context.engine.catch_up().await);
+    let (limit, is_current) = (query.limit()?, context.engine.for_cluster().catch_up().await);
     let (jobs, total, next) = if sorting::order(query)?.is_some() {
         let asked = sorting::read(query, filter, context.now_to_show(), limit)?;
         let page = context.engine.sorted_jobs(asked.clone()).await?;
@@ -54,7 +54,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let now = context.now_to_show();
     let mut views = Vec::with_capacity(jobs.len());
     for job in &jobs {
-        views.push(view(&context, job, context.engine.agenda(job, None), &last_runs, now).await);
+        views.push(view(&context, job, context.engine.for_calendars().agenda(job, None), &last_runs, now).await);
     }
     add_occurrences(&context, query, &mut views).await?;
     let mut response = reply::json(StatusCode::OK, &views)?;
@@ -70,7 +70,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let spec = job_json::parse(&object, None, context.reading())?;
-    let created = context.engine.change(JobChange::Create(spec), context.caller.requester(request.key()?)).await?;
+    let created = context.engine.for_job_changes().change(JobChange::Create(spec), context.caller.requester(request.key()?)).await?;
     answer_changed(&context, created, None, None).await
 }
 
@@ -82,14 +82,14 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /jobs/by-name/{name}`
 pub async fn read_by_name(context: Arc<Context>, request: Request) -> Answer {
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let job = context.engine.job_named(request.path_value()).ok_or_else(|| lookup::absent(is_current))?;
     answer_read(&context, &request.query, job, is_current).await
 }
 
 async fn answer_read(context: &Context, query: &Query, job: Job, is_current: bool) -> Answer {
     let last_runs = lookup::last_runs(context, std::slice::from_ref(&job)).await?;
-    let mut view = view(context, &job, context.engine.agenda(&job, None), &last_runs, context.now_to_show()).await;
+    let mut view = view(context, &job, context.engine.for_calendars().agenda(&job, None), &last_runs, context.now_to_show()).await;
     view.pending_revocations = context.engine.pending(job.id);
     add_occurrences(context, query, std::slice::from_mut(&mut view)).await?;
     let mut response = reply::json(StatusCode::OK, &view)?;
@@ -102,7 +102,8 @@ async fn answer_read(context: &Context, query: &Query, job: Job, is_current: boo
 async fn add_occurrences(context: &Context, query: &Query, views: &mut [JobView<ShownSpec<'_>>]) -> Result<(), Problem> {
     if query.boolean(LAST_OCCURRENCE)? == Some(true) {
         let jobs: Vec<JobId> = views.iter().map(|view| view.id).collect();
-        let mut last: HashMap<_, _> = context.engine.last_occurrences(&jobs).await?.into_iter().map(|it| (it.job_id, it)).collect();
+        let mut last: HashMap<_, _> =
+            context.engine.for_occurrences().last_occurrences(&jobs).await?.into_iter().map(|it| (it.job_id, it)).collect();
         views.iter_mut().for_each(|view| view.last_occurrence = last.remove(&view.id));
     }
     Ok(())
@@ -118,7 +119,11 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     check_container(&object, Some(&current))?;
     let expected = expected(tags.as_ref(), &object, &current);
     let dropped = pauses::of_edit(&context, Some(&current), &spec).await;
-    let changed = context.engine.change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester).await?;
+    let changed = context
+        .engine
+        .for_job_changes()
+        .change_or_force(JobChange::Replace { id, expected, spec }, is_forced(&request)?, requester)
+        .await?;
     answer_changed(&context, changed, Some(&current), dropped).await
 }
 
@@ -153,7 +158,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
         if let Some(known) = old.as_ref().filter(|_| attempt == 1)
             && let Ok(change) = patched(known, true)
         {
-            outcome = Some(context.engine.change_or_force(change, is_forced(&request)?, requester.clone()).await);
+            outcome = Some(context.engine.for_job_changes().change_or_force(change, is_forced(&request)?, requester.clone()).await);
             if matches!(outcome, Some(Err(EngineError::Forbidden(_) | EngineError::Conflict(_))))
                 && lookup::load(&context, id).await?.0.revision != known.revision
             {
@@ -164,7 +169,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             Some(outcome) => outcome,
             None => {
                 let (current, is_current) = lookup::load(&context, id).await?;
-                context.engine.change_or_force(patched(&current, is_current)?, is_forced(&request)?, requester).await
+                context.engine.for_job_changes().change_or_force(patched(&current, is_current)?, is_forced(&request)?, requester).await
             }
         };
         match outcome {
@@ -188,13 +193,13 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     if given.is_some_and(|given| !given.as_str().is_some_and(|given| same(given, &name))) {
         return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());
     }
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let (requester, current) = (context.caller.requester(request.key()?), context.engine.job_named(&name));
     check(&context, &requester, tags.as_ref(), current.as_ref(), is_current)?;
     let spec = job_json::parse(&object, current.as_ref(), context.reading())?;
     check_container(&object, current.as_ref().filter(|_| !is_create_only))?;
     if is_create_only {
-        let created = context.engine.change(JobChange::Create(spec), requester).await;
+        let created = context.engine.for_job_changes().change(JobChange::Create(spec), requester).await;
         return match created {
             Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
             outcome => answer_changed(&context, outcome?, None, None).await,
@@ -202,7 +207,8 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
     let dropped = pauses::of_edit(&context, current.as_ref(), &spec).await;
-    let changed = context.engine.change_or_force(JobChange::PutByName { expected, spec }, is_forced(&request)?, requester).await?;
+    let changed =
+        context.engine.for_job_changes().change_or_force(JobChange::PutByName { expected, spec }, is_forced(&request)?, requester).await?;
     answer_changed(&context, changed, current.as_ref(), dropped).await
 }
 
@@ -218,7 +224,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     }
     let change =
         if is_forced(&request)? { JobChange::ForceDelete { id, expected: revision } } else { JobChange::Delete { id, expected: revision } };
-    let changed = context.engine.change(change, requester).await?;
+    let changed = context.engine.for_job_changes().change(change, requester).await?;
     match changed.pending {
         0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
         pending_revocations => reply::json(StatusCode::ACCEPTED, &Deleted { pending_revocations }),
@@ -260,12 +266,12 @@ async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>, 
     let job = changed.job.ok_or_else(Problem::no_such_job)?;
     // A new job has no runs, so the database is not asked.
     let last_runs = lookup::last_runs(context, if changed.is_new { &[] } else { std::slice::from_ref(&job) }).await?;
-    let agenda = context.engine.agenda(&job, None);
+    let agenda = context.engine.for_calendars().agenda(&job, None);
     let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
     warnings.extend(lookup::warnings::of_changed(context, &job, old).into_iter().chain(dropped));
-    warnings.extend(context.engine.hold().map(|_| {
+    warnings.extend(context.engine.for_cluster().hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")
     }));
@@ -282,7 +288,11 @@ async fn warnings_of_moves(context: &Context, job: &Job, agenda: Option<Agenda>)
     let mut old = None;
     if job.spec.when_closed == WhenClosed::Previous && job.revision > 1 {
         let records = lookup::revisions(context, job.id, 2).await.unwrap_or_default();
-        old = records.get(1).and_then(job_of).filter(|old| old.spec.is_enabled).and_then(|old| context.engine.agenda(&old, None));
+        old = records
+            .get(1)
+            .and_then(job_of)
+            .filter(|old| old.spec.is_enabled)
+            .and_then(|old| context.engine.for_calendars().agenda(&old, None));
     }
     agenda.map_or(Vec::new(), |agenda| of_moves(job, &agenda, old.as_ref(), context.now_to_show()))
 }
@@ -290,7 +300,7 @@ async fn warnings_of_moves(context: &Context, job: &Job, agenda: Option<Agenda>)
 async fn view<'a>(context: &Context, job: &'a Job, agenda: Option<Agenda>, last_runs: &LastRuns, now: UnixMs) -> JobView<ShownSpec<'a>> {
     let last_run = last_runs.newest.get(&job.id);
     let has_links = !job.spec.after.is_empty() || !job.spec.needs.is_empty();
-    let deleted_links = if has_links { context.engine.deleted_links(job.id) } else { Vec::new() };
+    let deleted_links = if has_links { context.engine.for_flows().deleted_links(job.id) } else { Vec::new() };
     let view = JobView::new(job, agenda, last_run, now, context.engine.paused_by(&job.spec.name));
     let is_done = view.is_done && (last_run.is_some() || last_runs.is_from_ledger || !is_dropped(context, job, now).await);
     JobView { deleted_links, is_done, ..view }

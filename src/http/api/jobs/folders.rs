@@ -25,7 +25,7 @@ use chrono_flow_model::{Folder, FolderInfo, Misfit, Policy};
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let within = lookup::folder(&context, &request.query).await?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let mut folders = context.engine.folders().await?;
     if let Some(within) = within {
         folders.retain(|folder| folder.path == within || lies_in(&folder.path, &within));
@@ -44,7 +44,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /policies`
 pub async fn policies(context: Arc<Context>, request: Request) -> Answer {
     let job = lookup::folder(&context, &request.query).await?.map(|folder| job_in(&folder));
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let mut response = reply::json(StatusCode::OK, &context.engine.policies(job.as_deref()))?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -53,7 +53,7 @@ pub async fn policies(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /folders/{path}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
@@ -62,7 +62,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
     let fields = request.object().await?;
     let FolderSettings { folder, policy } = checked(&context, fields.clone())?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let old = set_on(&context, &path).await?;
     let notify = rule_after_put(&fields, folder.notify, &old.notify);
     let is_by_hand = request.query.boolean(FROM_FILE)? != Some(true);
@@ -75,7 +75,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
 pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
     let patch = request.object().await?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let old = set_on(&context, &path).await?;
     let is_by_hand = old.is_paused_by_hand || patch.contains_key("pause");
     let set = serde_json::to_value(Folder { is_paused_by_hand: false, ..old }).map_err(Problem::internal)?;
@@ -98,7 +98,7 @@ async fn change(context: &Context, path: String, folder: Folder, policy: Option<
         // A policy also narrows the workers of those below it.
         let affected = context.engine.policies(None).into_iter().filter(|it| it.folder == path || lies_in(&it.folder, &path));
         warnings.extend(affected.flat_map(|it| of_policy(&it)).map(|warning| warning.to_string()));
-        warnings.extend(context.engine.exposure_in(&path).await.map(|warning| warning.to_string()));
+        warnings.extend(context.engine.for_secrets().exposure_in(&path).await.map(|warning| warning.to_string()));
     }
     reply::json(StatusCode::OK, &FolderChanged { folder: find(context, path).await?, warnings })
 }

@@ -36,7 +36,7 @@ pub struct RevisionView {
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (id, query) = (request.job_id()?, &request.query);
     let before = query.value(CURSOR, "a cursor from the `Link` header of this list")?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let (records, older) = lookup::page_of_revisions(&context, id, before, query.limit()? as usize).await?;
     if records.is_empty() && !context.engine.job_existed(id) {
         return Err(lookup::absent(is_current));

@@ -21,7 +21,7 @@ use chrono_flow_model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, li
 pub async fn next(context: Arc<Context>, request: Request) -> Answer {
     let count = request.query.count(COUNT, limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
     let folder = lookup::folder(&context, &request.query).await?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let mut response = reply::json(StatusCode::OK, &context.engine.coming(folder, context.now_to_show(), count as usize).await?)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -41,13 +41,13 @@ pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
     let now = context.now_to_show();
     let from = after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
     let warnings = lookup::warnings::of_job(context, job).into_iter().collect();
-    Next { warnings, ..Next::of(job, context.engine.agenda(job, None), now, from, count as usize) }
+    Next { warnings, ..Next::of(job, context.engine.for_calendars().agenda(job, None), now, from, count as usize) }
 }
 
 /// `POST /schedules/preview`
 pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
     let preview: Preview = json::read(request.object().await?, &context.present())?;
-    let is_current = preview.calendar.is_none() || context.engine.catch_up().await;
+    let is_current = preview.calendar.is_none() || context.engine.for_cluster().catch_up().await;
     let mut response = reply::json(StatusCode::OK, &of_text(&context, preview)?)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -55,7 +55,7 @@ pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
 
 /// The next runs of an expression.
 pub fn of_text(context: &Context, preview: Preview) -> Result<Next, Problem> {
-    let calendar = preview.calendar.as_deref().map(|name| context.engine.named_calendar(name)).transpose()?;
+    let calendar = preview.calendar.as_deref().map(|name| context.engine.for_calendars().named_calendar(name)).transpose()?;
     by_calendar(preview, calendar, context.reading())
 }
 

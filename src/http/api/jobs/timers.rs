@@ -40,7 +40,8 @@ pub async fn set(context: Arc<Context>, mut request: Request) -> Answer {
     let key = key(&request);
     let edited = edit_one(&context, job, TimerEdit::Set { key: key.to_owned(), at, parameters: parameters.clone() }).await?;
     // It may have run by now, or another request may have replaced it.
-    let stored = context.engine.timer(job, key, context.now_to_show()).filter(|timer| timer.at == at && timer.parameters == parameters);
+    let stored =
+        context.engine.for_timers().timer(job, key, context.now_to_show()).filter(|timer| timer.at == at && timer.parameters == parameters);
     let view = stored.unwrap_or_else(|| TimerView {
         job_id: job,
         key: key.to_owned(),
@@ -84,7 +85,7 @@ pub async fn batch(context: Arc<Context>, mut request: Request) -> Answer {
     let all = sets.chain(delete.into_iter().map(|key| Ok(TimerEdit::Delete { key })));
     let parsed: Vec<Result<(), Problem>> = all.map(|edit| edit.map(|edit| valid.push(edit))).collect();
 
-    let mut edited = context.engine.edit_timers(job, valid).await?.into_iter();
+    let mut edited = context.engine.for_timers().edit_timers(job, valid).await?.into_iter();
     let result = |parsed: Result<(), Problem>| match parsed.and_then(|()| outcome(edited.next())) {
         Ok(edited) => TimerResult { status: status(edited).as_u16(), error: None },
         Err(problem) => TimerResult { status: problem.status.as_u16(), error: Some(Box::new(problem.view())) },
@@ -114,7 +115,7 @@ fn check_batch(set: &[Value], delete: &[String]) -> Result<(), Misfit> {
 /// `GET /jobs/{id}/timers/{key}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
-    let timer = match context.engine.timer(job.id, key(&request), context.now_to_show()) {
+    let timer = match context.engine.for_timers().timer(job.id, key(&request), context.now_to_show()) {
         Some(timer) => timer,
         None if is_current => {
             let detail = "the job has no timer with this key. If it has ended, its run has the key";
@@ -131,9 +132,9 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
     let query = &request.query;
-    let (timers, next) = context.engine.timers(job.id, read_cursor(query)?, query.limit()? as usize, context.now_to_show());
+    let (timers, next) = context.engine.for_timers().timers(job.id, read_cursor(query)?, query.limit()? as usize, context.now_to_show());
     let mut response = reply::json(StatusCode::OK, &timers)?;
-    let total = context.engine.timer_queue(job.id).map_or(0, |queue| queue.timers + queue.deliveries);
+    let total = context.engine.for_timers().timer_queue(job.id).map_or(0, |queue| queue.timers + queue.deliveries);
     response.headers_mut().insert(TOTAL_COUNT, total.into());
     if let Some(next) = next {
         reply::set(&mut response, LINK, &format!("</jobs/{}/timers?{}>; rel=\"next\"", job.id, query.with_cursor(&cursor(next))));
@@ -147,8 +148,8 @@ pub async fn queues(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
     let after = query.value(parameters::CURSOR, CURSOR)?.map(JobId);
     let limit = query.limit()? as usize;
-    let is_current = context.engine.catch_up().await;
-    let mut queues = context.engine.timer_queues(query.value(TIMERS_OF_JOB, "the id of a job")?.map(JobId));
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let mut queues = context.engine.for_timers().timer_queues(query.value(TIMERS_OF_JOB, "the id of a job")?.map(JobId));
     queues.retain(|queue| Some(queue.job_id) > after);
     let (page, rest) = queues.split_at(limit.min(queues.len()));
     let mut response = reply::json(StatusCode::OK, &page)?;
@@ -164,13 +165,13 @@ pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let (job, _) = lookup::load(&context, request.job_id()?).await?;
     let spec = job_json::parse(&object, Some(&job), context.reading())?;
-    let allowed = context.engine.allow(JobChange::Replace { id: job.id, expected: None, spec }).await?;
-    context.engine.check_timers(&allowed).await?;
+    let allowed = context.engine.for_job_changes().allow(JobChange::Replace { id: job.id, expected: None, spec }).await?;
+    context.engine.for_job_changes().check_timers(&allowed).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 pub async fn edit_one(context: &Context, job: JobId, edit: TimerEdit) -> Result<TimerEdited, Problem> {
-    outcome(context.engine.edit_timers(job, vec![edit]).await?.pop())
+    outcome(context.engine.for_timers().edit_timers(job, vec![edit]).await?.pop())
 }
 
 fn outcome(edited: Option<Result<TimerEdited, EngineError>>) -> Result<TimerEdited, Problem> {

@@ -44,7 +44,7 @@ pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
         .query
         .instant(EXPLAIN_AT, &context.present())?
         .ok_or_else(|| not_allowed(EXPLAIN_AT, "", "a time, such as 2026-01-31T12:00:00Z"))?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let explanation = of(&context, id, at).await?.ok_or_else(|| lookup::absent(is_current))?;
     let mut response = reply::json(StatusCode::OK, &explanation)?;
     reply::mark(&mut response, is_current, false);
@@ -83,7 +83,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     facts.timers = timers;
     facts.obstacles = facts.flow.iter().chain(&facts.backfilled_flow).filter_map(|flow| obstacle(context, flow)).collect();
     if facts.flow.is_some() || facts.backfilled_flow.is_some() || facts.single_run().is_some() {
-        facts.today = context.engine.job_flow(id);
+        facts.today = context.engine.for_flows().job_flow(id);
     }
     if let Some(root) = facts.occurrences.first().filter(|root| root.result.is_undone()) {
         facts.lacks_values = tokio::time::timeout(TRIAL_WAIT, try_repairs(context, root)).await.unwrap_or_default();
@@ -98,17 +98,17 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     }
     if let Some(gap) = facts.gap() {
         let request = BackfillRequest { from: gap.from, until: gap.until, only: Only::Missing, parallel_max: 1, dry_run: true };
-        explanation.backfill = context.engine.would_backfill(id, request).await.then_some(gap);
+        explanation.backfill = context.engine.for_calendars().would_backfill(id, request).await.then_some(gap);
     }
-    match context.engine.deadline(id).filter(|deadline| deadline.since <= facts.at) {
+    match context.engine.for_notifications().deadline(id).filter(|deadline| deadline.since <= facts.at) {
         Some(deadline) if deadline.state == DeadlineState::Overdue => {
             explanation.answer += &format!(" The job is overdue. {}", deadline.text)
         }
         Some(deadline) if facts.at <= deadline.at.max(facts.now) => explanation.evidence.push(deadline.text),
         _ => {}
     }
-    let mut hooks = context.engine.hooks_of(id);
-    context.engine.add_calls(&mut hooks).await;
+    let mut hooks = context.engine.for_hooks().hooks_of(id);
+    context.engine.for_hooks().add_calls(&mut hooks).await;
     why::hooks::explain_hooks(&mut explanation, &hooks);
     // The record can't show that a success hides a failure, or that a step will never run.
     let warnings = facts.present.iter().flat_map(|present| lookup::warnings::of_job(context, &present.job));
@@ -120,7 +120,8 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
 }
 
 fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
-    let is_ready = |id: &WorkerId| context.engine.workers().iter().any(|worker| worker.id == *id && worker.state == WorkerState::Ready);
+    let is_ready =
+        |id: &WorkerId| context.engine.for_workers().workers().iter().any(|worker| worker.id == *id && worker.state == WorkerState::Ready);
     Some((flow.id, Obstacle::find(flow, |id| Some(context.engine.job(id)?.spec), is_ready)?))
 }
 
@@ -128,7 +129,7 @@ fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
 async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
     let requester = context.caller.requester(None);
     // If the refusal names no step, a whole repeat lacks the values too.
-    let refusal = async |asked| match context.engine.preview_repair(root.run_id, asked, &requester).await {
+    let refusal = async |asked| match context.engine.for_occurrences().preview_repair(root.run_id, asked, &requester).await {
         Err(EngineError::Flow(mut error)) => Some((error.known_code()?, error.jobs.pop()?)),
         _ => None,
     };
@@ -142,7 +143,15 @@ async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
 }
 
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {
-    let steps = context.engine.job_flow(root).steps.into_iter().skip(1).take(STEPS_MAX).filter_map(|step| context.engine.job(step.job_id?));
+    let steps = context
+        .engine
+        .for_flows()
+        .job_flow(root)
+        .steps
+        .into_iter()
+        .skip(1)
+        .take(STEPS_MAX)
+        .filter_map(|step| context.engine.job(step.job_id?));
     let all = steps.flat_map(|step| {
         let warnings = lookup::warnings::of_job(context, &step).into_iter();
         warnings.map(move |warning| format!("Warning about the step `{}`: {warning}", step.spec.name))
@@ -158,10 +167,10 @@ fn end_of(at: UnixMs) -> UnixMs {
 /// Some occurrences of timers and deliveries at that time. One that is not done comes first, so that no success hides it.
 async fn occurrences_of_timers(context: &Context, job: JobId, at: UnixMs) -> Vec<Occurrence> {
     let mut query = OccurrenceQuery { job: Some(job), since: Some(at), until: Some(end_of(at)), limit: TIMERS_MAX, ..Default::default() };
-    let mut found = context.engine.occurrences(query.clone()).await.unwrap_or_default().occurrences;
+    let mut found = context.engine.for_occurrences().occurrences(query.clone()).await.unwrap_or_default().occurrences;
     if found.len() == TIMERS_MAX {
         query.results = OccurrenceResult::ALL.into_iter().filter(|result| result.is_undone()).collect();
-        found.extend(context.engine.occurrences(query).await.unwrap_or_default().occurrences);
+        found.extend(context.engine.for_occurrences().occurrences(query).await.unwrap_or_default().occurrences);
     }
     found.retain(|it| it.key.is_some());
     found.sort_by_key(|it| (!it.result.is_undone(), it.result != OccurrenceResult::Open, it.result != OccurrenceResult::Done));
@@ -170,27 +179,32 @@ async fn occurrences_of_timers(context: &Context, job: JobId, at: UnixMs) -> Vec
 
 fn read_timers(context: &Context, job: JobId, at: UnixMs, facts: &Facts) -> Timers {
     let explained = facts.run().map(|run| run.id);
-    let (timers, _) = context.engine.timers(job, Some((at - 1, u64::MAX)), TIMERS_MAX, facts.now);
+    let (timers, _) = context.engine.for_timers().timers(job, Some((at - 1, u64::MAX)), TIMERS_MAX, facts.now);
     let waiting = timers.into_iter().find(|it| it.at < end_of(at) && it.state != TimerState::Started && it.run_id != explained);
-    Timers { queue: context.engine.timer_queue(job), waiting, has_others: false, undone: context.engine.undone_timers(job) }
+    Timers {
+        queue: context.engine.for_timers().timer_queue(job),
+        waiting,
+        has_others: false,
+        undone: context.engine.for_timers().undone_timers(job),
+    }
 }
 
 /// Adds the agenda and the calendar of the instant. A deleted job keeps its moves.
 fn read_days(context: &Context, asked: UnixMs, facts: &mut Facts) {
     let Some(job) = facts.records.iter().filter(|record| record.effective_from < facts.at).find_map(why::job_of) else { return };
-    if let Some(agenda) = context.engine.agenda(&job, Some(facts.at)) {
+    if let Some(agenda) = context.engine.for_calendars().agenda(&job, Some(facts.at)) {
         let is_live = job.spec.is_enabled && facts.in_force(facts.at).is_some_and(|record| record.revision == job.revision);
         facts.add_agenda(agenda, if is_live { job.effective_from } else { UnixMs::MAX }, asked);
     }
     let decided_at = facts.days.moved.as_ref().map_or(facts.at, |moved| moved.from.min(moved.to));
-    let calendar = job.spec.calendar.and_then(|name| context.engine.calendar(&name, Some(decided_at)));
+    let calendar = job.spec.calendar.and_then(|name| context.engine.for_calendars().calendar(&name, Some(decided_at)));
     facts.days.calendar = calendar.filter(|calendar| calendar.effective_from < decided_at);
 }
 
 /// The run of a backfill that holds up the fires of a job (PROTOCOL J5). It may be a later step.
 async fn holder(context: &Context, job: JobId) -> Option<Run> {
     context.engine.job(job).filter(|job| job.spec.overlap != Overlap::Allow)?;
-    for backfill in context.engine.backfills(Some(job)).into_iter().filter(|backfill| backfill.open > 0) {
+    for backfill in context.engine.for_calendars().backfills(Some(job)).into_iter().filter(|backfill| backfill.open > 0) {
         let filter = RunFilter { job: None, since: Some(backfill.from), until: Some(backfill.until), states: Vec::new() };
         let selection = RunSelection { backfill: Some(backfill.id), ..RunSelection::of(filter) };
         let runs = context.engine.scan_live(&selection, None, RUNS_MAX as usize).await.runs;
@@ -203,7 +217,8 @@ async fn holder(context: &Context, job: JobId) -> Option<Run> {
 
 /// The name of the root of a step, and the facts about it. None if it is deleted, or the caller may not see it.
 async fn read_root(context: &Context, step: JobId, at: UnixMs, key: Option<&str>) -> Result<Option<(String, Box<Facts>)>, Problem> {
-    let root = context.engine.job_flow(step).steps.into_iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
+    let root =
+        context.engine.for_flows().job_flow(step).steps.into_iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let Some((id, name)) = root.and_then(|root| root.job_id.zip(root.job_name)).filter(|(id, _)| *id != step) else { return Ok(None) };
     let at = first_in_minute(context, id, at).await?.unwrap_or(at);
     Ok(read(context, id, at, key).await?.map(|facts| (name, Box::new(facts))))
@@ -223,22 +238,22 @@ async fn read_occurrences(context: &Context, facts: &mut Facts) {
     // A part that has outlived its fan-out gives the result, and no other part leads to it.
     let part = || facts.runs.iter().filter(|run| run.scheduled_at == facts.at && run.is_part()).min_by_key(|run| !run.is_stray_part());
     if let Some(run) = facts.single_run().or_else(part).map(|run| run.id) {
-        facts.occurrences = context.engine.occurrences_with(run).await.unwrap_or_default();
+        facts.occurrences = context.engine.for_occurrences().occurrences_with(run).await.unwrap_or_default();
     }
 }
 
 /// Adds the facts about flows. While the database is down, a flow may be missing.
 async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
-    let steps = context.engine.job_flow(id).steps;
+    let steps = context.engine.for_flows().job_flow(id).steps;
     let is_own = |number: u32| steps.get(number as usize).is_some_and(|step| step.job_id == Some(id));
     facts.has_later_steps = steps.iter().flat_map(|step| &step.after).any(|edge| is_own(edge.step));
-    facts.deleted_links = context.engine.deleted_links(id);
+    facts.deleted_links = context.engine.for_flows().deleted_links(id);
     if let Some(run) = facts.backfilled().filter(|run| run.flow.is_some()).map(|run| run.id) {
-        facts.backfilled_flow = context.engine.flow(run).await.ok().flatten();
+        facts.backfilled_flow = context.engine.for_flows().flow(run).await.ok().flatten();
     }
     let member = facts.run().or_else(|| facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part() && !run.is_backfill()));
     if let Some(member) = member.filter(|run| run.flow.is_some()).map(|run| run.id) {
-        facts.flow = context.engine.flow(member).await.ok().flatten();
+        facts.flow = context.engine.for_flows().flow(member).await.ok().flatten();
         // Its parts can push the run of a fan-out off the page.
         let runs = facts.flow.iter().flat_map(|flow| &flow.steps).filter_map(|step| step.run.as_ref());
         let missing = runs.filter(|run| run.job_id == id).find(|run| facts.runs.iter().all(|known| known.id != run.id)).cloned();
@@ -250,7 +265,7 @@ async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
     let is_blocked = |run: &Run| run.state == RunState::Queued || matches!(run.reason, Some(Reason::Overlap | Reason::QueueFull));
     let earlier = facts.runs.iter().find(|run| !run.is_backfill() && run.flow.as_ref().is_some_and(|it| it.step == 0 && it.steps > 1));
     if let Some(earlier) = earlier.filter(|_| facts.run().is_some_and(|run| is_blocked(run) && run.error.is_none())).map(|run| run.id) {
-        facts.earlier_flow = context.engine.flow(earlier).await.ok().flatten();
+        facts.earlier_flow = context.engine.for_flows().flow(earlier).await.ok().flatten();
     }
 }
 
@@ -263,7 +278,7 @@ async fn read(context: &Context, id: JobId, at: UnixMs, key: Option<&str>) -> Re
     let records = back_to(context, records, at).await?;
     let mut facts = Facts::new(records, at, context.now_to_show(), paused_by);
     facts.policies = policies.into_iter().map(|it| it.policy).collect();
-    facts.hold = context.engine.hold();
+    facts.hold = context.engine.for_cluster().hold();
     read_days(context, at, &mut facts);
     let exact = RunFilter { job: Some(id), since: Some(facts.at), until: Some(facts.last_meant() + 1), states: Vec::new() };
     let before = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: Some(facts.at), states: RunState::launched() };
@@ -275,7 +290,7 @@ async fn read(context: &Context, id: JobId, at: UnixMs, key: Option<&str>) -> Re
         facts.runs.extend(first_skips(context, id, facts.at).await?.into_iter().filter(|run| run.key.is_none()));
     }
     let fires_again = context.engine.job(id).is_some_and(|job| job.effective_from < facts.at);
-    let is_forgiven = context.engine.forgiven_after().is_some_and(|after| after < facts.at);
+    let is_forgiven = context.engine.for_cluster().forgiven_after().is_some_and(|after| after < facts.at);
     if let Some(horizon) = history::horizon(&context.engine, facts.now).filter(|_| fires_again && is_forgiven) {
         facts.drop_forgiven(horizon);
     }
@@ -294,8 +309,8 @@ async fn read(context: &Context, id: JobId, at: UnixMs, key: Option<&str>) -> Re
     if !folders.is_empty() {
         facts.folder_changes = folder_changes(context, &folders, facts.at).await?;
     }
-    if let (Some(job), Ok(now)) = (context.engine.job(id), context.engine.now()) {
-        facts.present = Some(Present { job, now, workers: context.engine.workers() });
+    if let (Some(job), Ok(now)) = (context.engine.job(id), context.engine.for_cluster().now()) {
+        facts.present = Some(Present { job, now, workers: context.engine.for_workers().workers() });
     }
     Ok(Some(facts))
 }

@@ -38,7 +38,7 @@ pub struct Page {
 /// The instant from which ended runs come from a clock that was forgiven (PROTOCOL H5). They must not hide the present. None if no clock
 /// was forgiven.
 pub fn horizon(engine: &EngineGuard, now: UnixMs) -> Option<UnixMs> {
-    engine.forgiven_after().map(|_| now + AHEAD_MS_MAX)
+    engine.for_cluster().forgiven_after().map(|_| now + AHEAD_MS_MAX)
 }
 
 /// Finds a run in the ledger or in the database.
@@ -46,11 +46,11 @@ pub async fn run(store: &StoreGuard, engine: &EngineGuard, id: RunId) -> Result<
     match known(store, engine, id).await {
         Ok(None) => {
             // Another controller may already have shown this run.
-            engine.catch_up().await;
+            engine.for_cluster().catch_up().await;
             known(store, engine, id).await
         }
         Err(error) => {
-            engine.catch_up().await;
+            engine.for_cluster().catch_up().await;
             engine.live_run(id).map(Some).ok_or(error)
         }
         found => found,

@@ -16,7 +16,7 @@ const REVISIONS_AT_ONCE: u32 = 16;
 
 /// Returns a job, and whether it is surely up to date.
 pub async fn load(context: &Context, id: JobId) -> Result<(Job, bool), Problem> {
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     context.engine.job(id).map(|job| (job, is_current)).ok_or_else(|| absent(is_current))
 }
 

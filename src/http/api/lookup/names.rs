@@ -13,12 +13,14 @@ pub async fn path_value(context: &Context, pattern: &str, typed: &str) -> Result
         Some("{name}") => return Ok(engine.job_meant(typed).await),
         Some("{path}") => return Ok(engine.folder_meant(typed).await),
         Some("{worker}") => {
-            let invited = engine.invitations().into_iter();
+            let invited = engine.for_workers().invitations().into_iter();
             let invited = invited.flat_map(|(invitation, joined)| joined.into_iter().map(|id| id.0).chain([invitation.worker.into()]));
-            engine.workers().into_iter().map(|worker| worker.id.0).chain(invited).collect()
+            engine.for_workers().workers().into_iter().map(|worker| worker.id.0).chain(invited).collect()
         }
-        Some("{rule}") => engine.access_rules().await?.into_iter().map(|rule| rule.name.into()).collect(),
-        Some("{person}") => engine.tokens().into_iter().filter(|(_, token)| token.is_session()).map(|(_, own)| own.name.into()).collect(),
+        Some("{rule}") => engine.for_rights().access_rules().await?.into_iter().map(|rule| rule.name.into()).collect(),
+        Some("{person}") => {
+            engine.for_rights().tokens().into_iter().filter(|(_, token)| token.is_session()).map(|(_, own)| own.name.into()).collect()
+        }
         _ => Vec::new(),
     };
     Ok(meant(typed, stored.iter().map(String::as_str)).to_owned())

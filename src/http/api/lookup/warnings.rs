@@ -16,11 +16,11 @@ impl Around for Seen<'_> {
     }
 
     fn agenda(&self, job: &Job) -> Option<Agenda> {
-        self.0.engine.agenda(job, None)
+        self.0.engine.for_calendars().agenda(job, None)
     }
 
     fn secrets_instead_of(&self, job: &JobSpec, name: &str) -> Option<Vec<String>> {
-        self.0.engine.secrets_instead_of(job, name)
+        self.0.engine.for_secrets().secrets_instead_of(job, name)
     }
 }
 
@@ -30,12 +30,12 @@ pub fn of_job(context: &Context, job: &Job) -> Vec<Warning> {
 
 /// Those of a change that is made. `old` is the job before it.
 pub fn of_changed(context: &Context, job: &Job, old: Option<&Job>) -> Vec<Warning> {
-    of_version(context, job, old, context.engine.warnings_after(old, job.id))
+    of_version(context, job, old, context.engine.for_job_changes().warnings_after(old, job.id))
 }
 
 /// Those that a change would get.
 pub fn of_draft(context: &Context, job: &Job, old: Option<&Job>, allowed: &AllowedChange) -> Vec<Warning> {
-    of_version(context, job, old, context.engine.warnings_before(allowed))
+    of_version(context, job, old, context.engine.for_job_changes().warnings_before(allowed))
 }
 
 /// `of_edit` are about the other things that the change from `old` breaks.
@@ -48,20 +48,20 @@ fn of_version(context: &Context, job: &Job, old: Option<&Job>, of_edit: Vec<Warn
     found.extend(old.and_then(|old| warnings::times::today_changed(old, &job.spec, &Seen(context), counts_from)));
     found.extend((job.revision > 1 || old.is_some()).then(|| skip_lost(context, job)).flatten());
     found.extend(of_edit);
-    found.extend(context.engine.warning_of_refusals(job));
+    found.extend(context.engine.for_flows().warning_of_refusals(job));
     found.extend(policy_warnings::of_job(&job.spec, old_name, &around));
-    found.extend(context.engine.container_warning(&job.spec));
+    found.extend(context.engine.for_workers().container_warning(&job.spec));
     found
 }
 
 /// Those about secrets and containers. A plan can't find them in the documents.
 pub fn of_workers(context: &Context, job: &JobSpec) -> Vec<Warning> {
-    warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.container_warning(job)).collect()
+    warnings::secrets::unknown(job, &Seen(context)).into_iter().chain(context.engine.for_workers().container_warning(job)).collect()
 }
 
 /// Those about the open runs and the skips of the job that this one would replace, and about the earlier steps.
 pub fn of_replacing(context: &Context, allowed: &AllowedChange) -> Vec<Warning> {
-    let mut found = context.engine.warnings_before(allowed);
+    let mut found = context.engine.for_job_changes().warnings_before(allowed);
     if let Some(spec) = allowed.spec()
         && let Some(old) = context.engine.job_named(&spec.name)
     {
@@ -71,7 +71,7 @@ pub fn of_replacing(context: &Context, allowed: &AllowedChange) -> Vec<Warning> 
 }
 
 fn skip_lost(context: &Context, job: &Job) -> Option<Warning> {
-    warnings::times::skip_lost(job, &context.engine.agenda(job, None)?, context.now_to_show())
+    warnings::times::skip_lost(job, &context.engine.for_calendars().agenda(job, None)?, context.now_to_show())
 }
 
 pub async fn of_grants(context: &Context, grants: &[Grant]) -> Vec<Warning> {

@@ -19,13 +19,13 @@ use super::{grants, tokens};
 
 /// `GET /access`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {
-    context.engine.catch_up().await;
-    reply::json(StatusCode::OK, &context.engine.access_rules().await?)
+    context.engine.for_cluster().catch_up().await;
+    reply::json(StatusCode::OK, &context.engine.for_rights().access_rules().await?)
 }
 
 /// `GET /access/{rule}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     reply::json(StatusCode::OK, &find(&context, request.path_value()).await?)
 }
 
@@ -47,14 +47,14 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
 /// `DELETE /access/{rule}`
 pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let rule = find(&context, request.path_value()).await?;
-    context.engine.set_access_rule(&rule.name, None, context.caller.requester(None)).await?;
+    context.engine.for_rights().set_access_rule(&rule.name, None, context.caller.requester(None)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 async fn find(context: &Context, name: &str) -> Result<AccessRule, Problem> {
-    let rule = context.engine.access_rules().await?.into_iter().find(|rule| *rule.name == *name);
+    let rule = context.engine.for_rights().access_rules().await?.into_iter().find(|rule| *rule.name == *name);
     rule.ok_or_else(|| Problem::new(ErrorCode::NoSuchRule, "there is no such access rule"))
 }
 
@@ -65,11 +65,11 @@ pub async fn keep(context: &Context, rule: AccessRule) -> Result<AccessRule, Pro
         return Err(Misfit::Missing { path: "group".into(), instead: " (or `person`, or `claims`)" }.into());
     }
     let rule = AccessRule { grants: grants::checked(context, rule.grants).await?, ..rule };
-    let known = context.engine.access_rules().await?;
+    let known = context.engine.for_rights().access_rules().await?;
     if known.len() >= RULES_MAX && known.iter().all(|known| known.name != rule.name) {
         let why = format!("there are already {RULES_MAX} access rules, which is the limit. Use rules for groups instead");
         return Err(Problem::new(ErrorCode::Conflict, why));
     }
-    context.engine.set_access_rule(&rule.name, Some(rule.clone()), context.caller.requester(None)).await?;
+    context.engine.for_rights().set_access_rule(&rule.name, Some(rule.clone()), context.caller.requester(None)).await?;
     Ok(rule)
 }

@@ -22,9 +22,9 @@ pub type AuditPosition = (u64, u64);
 /// `GET /audit`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (limit, before) = (request.query.limit()?, request.query.one(CURSOR)?.map(read_cursor).transpose()?);
-    let is_current = context.engine.catch_up().await;
-    let (ledger, number, hash) = context.engine.audit().newest;
-    let page = context.engine.audit_page(before, limit as usize).await?;
+    let is_current = context.engine.for_cluster().catch_up().await;
+    let (ledger, number, hash) = context.engine.for_rights().audit().newest;
+    let page = context.engine.for_rights().audit_page(before, limit as usize).await?;
     let mut response = reply::json(StatusCode::OK, &page.records)?;
     if context.caller.may_do_all() {
         reply::set(&mut response, NEWEST, &format!("{ledger}.{number}.{hash}"));

@@ -19,7 +19,7 @@ pub fn of_form(form: &Form) -> Result<Grant, Problem> {
 /// Validates grants, and converts them to the stored form.
 pub async fn checked(context: &Context, grants: Vec<Grant>) -> Result<Vec<Grant>, Problem> {
     if grants.iter().any(|grant| grant.job.is_some()) {
-        context.engine.catch_up().await;
+        context.engine.for_cluster().catch_up().await;
     }
     let mut stored = Vec::new();
     for (index, grant) in grants.into_iter().enumerate() {

@@ -37,8 +37,8 @@ pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {
 
 /// `GET /tokens`: the newest first.
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
-    let mut tokens = context.engine.tokens();
+    context.engine.for_cluster().catch_up().await;
+    let mut tokens = context.engine.for_rights().tokens();
     if let Some(maker) = request.query.one(MADE_BY)? {
         tokens = token::made_through(maker, &tokens);
     }
@@ -73,7 +73,7 @@ pub async fn make_named(context: &Context, name: &str, grants: Vec<Grant>, expir
         let allowed = "a name that does not look like `local`, which stands for the user of the server";
         return Err(Misfit::value("name", format!("`{name}`"), allowed).into());
     }
-    let now = context.engine.checked_now().await?;
+    let now = context.engine.for_cluster().checked_now().await?;
     let expires_at = expires_at.unwrap_or(now + EXPIRES_MS_DEFAULT);
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
@@ -83,7 +83,7 @@ pub async fn make_named(context: &Context, name: &str, grants: Vec<Grant>, expir
         *folder = context.engine.folder_meant(folder).await.into();
     }
     let (makers, maker_expires_at) = makers(context).await?;
-    let sponsors = context.engine.sponsors_for(&grants).await?;
+    let sponsors = context.engine.for_rights().sponsors_for(&grants).await?;
     let mut warnings = lookup::warnings::of_grants(context, &grants).await;
     let mut token = Token { name: name.into(), grants, expires_at, makers: Some(makers), sponsors, ..blank(now) };
     warnings.extend(cap_expiry(&mut token, maker_expires_at));
@@ -115,10 +115,10 @@ async fn makers(context: &Context) -> Result<(Vec<Box<str>>, UnixMs), Problem> {
     let caller = &context.caller;
     let Some(id) = &caller.token else { return Ok((caller.identity.iter().map(|_| caller.name.clone()).collect(), UnixMs::MAX)) };
     let revoked = || Problem::forbidden("your token was revoked just now");
-    let own = context.engine.token(id).await?.ok_or_else(revoked)?;
+    let own = context.engine.for_rights().token(id).await?.ok_or_else(revoked)?;
     let (mut makers, expires_at) = match own.session_of {
         Some(of) => {
-            let token = context.engine.token(&of).await?.ok_or_else(revoked)?;
+            let token = context.engine.for_rights().token(&of).await?.ok_or_else(revoked)?;
             ([token.makers.unwrap_or_default(), vec![of]].concat(), token.expires_at)
         }
         None if own.subject.is_some() => (vec![own.name], UnixMs::MAX),
@@ -159,7 +159,7 @@ async fn make(context: &Context, token: Token, requester: Requester) -> Result<(
     let parts = token::read(&text).ok_or_else(|| Problem::internal("a new token can't be read"))?;
     let token = Token { hash: token::hash(parts.secret).into(), made_by: context.caller.name.clone(), ..token };
     let id = parts.id.to_owned();
-    context.engine.put_token(&id, Some(token.clone()), requester).await?;
+    context.engine.for_rights().put_token(&id, Some(token.clone()), requester).await?;
     Ok((text, id, token))
 }
 
@@ -200,9 +200,9 @@ pub enum Holder {
 
 /// Revokes a token or the sessions of a person. If `cascades`, also the tokens that were created through them. Returns the number of all.
 pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -> Result<usize, Problem> {
-    let (mut count, mut is_current) = (0, context.engine.catch_up().await);
+    let (mut count, mut is_current) = (0, context.engine.for_cluster().catch_up().await);
     loop {
-        let tokens = context.engine.tokens();
+        let tokens = context.engine.for_rights().tokens();
         let is_meant = |(id, token): &&(String, Token)| match holder {
             Holder::Token => id == key,
             Holder::Person => token.is_session() && *token.name == *key || token.ends_with(key),
@@ -211,13 +211,13 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
         // The makers go last, so that another attempt still finds what they have created.
         let mut ids = Vec::new();
         for (id, token) in made.iter().rev().chain(tokens.iter().filter(is_meant)) {
-            context.engine.need_to_revoke(token)?;
+            context.engine.for_rights().need_to_revoke(token)?;
             if !ids.contains(&id) {
                 ids.push(id);
             }
         }
         for id in &ids {
-            context.engine.put_token(id, None, context.caller.requester(None)).await?;
+            context.engine.for_rights().put_token(id, None, context.caller.requester(None)).await?;
         }
         count += ids.len();
         if ids.is_empty() && !is_current {
@@ -227,7 +227,7 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
             return Ok(count);
         }
         // These tokens may have created others in the meantime.
-        is_current = context.engine.catch_up().await;
+        is_current = context.engine.for_cluster().catch_up().await;
     }
 }
 
@@ -235,10 +235,10 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
 /// keeps the current rights. If `requester` is a repeated request, no session begins. Returns the text for the cookie.
 pub async fn begin_session(context: &Context, requester: Requester) -> Result<String, Problem> {
     let Caller { name, token, identity, expires_at, rights, .. } = Caller::clone(&context.caller);
-    let now = context.engine.checked_now().await?;
+    let now = context.engine.for_cluster().checked_now().await?;
     let expires_at = expires_at.unwrap_or(UnixMs::MAX).min(now + SESSION_MS);
     let subject = identity.map(|identity| identity.subject().into());
     let grants = if subject.is_some() { rights.into_grants() } else { Vec::new() };
-    let sponsors = if subject.is_some() { context.engine.sponsors().await? } else { Vec::new() };
+    let sponsors = if subject.is_some() { context.engine.for_rights().sponsors().await? } else { Vec::new() };
     Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, sponsors, ..blank(now) }, requester).await?.0)
 }

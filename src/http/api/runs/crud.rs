@@ -38,13 +38,16 @@ pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
     if !parameters.is_empty() {
         let (job, _) = lookup::load(&context, id).await?;
         // An older leader would hand the root the parameters that it does not declare.
-        let mut jobs =
-            if flow && context.engine.cluster().level >= level::OCCURRENCES { context.engine.later_steps(id) } else { Vec::new() };
+        let mut jobs = if flow && context.engine.for_cluster().cluster().level >= level::OCCURRENCES {
+            context.engine.for_flows().later_steps(id)
+        } else {
+            Vec::new()
+        };
         jobs.push(job);
         check_declared(&parameters, &jobs)?;
     }
     let triggered = match flow {
-        true => context.engine.trigger_flow(id, parameters, requester).await?,
+        true => context.engine.for_flows().trigger_flow(id, parameters, requester).await?,
         false => context.engine.trigger(id, parameters, requester).await?,
     };
     let mut response = reply::json(StatusCode::ACCEPTED, &triggered.run)?;
@@ -77,14 +80,15 @@ pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.run_id()?;
     let CancelRun { flow } = json::read(request.object_or_none().await?, &context.present())?;
     let requester = context.caller.requester(request.key()?);
-    let run = if flow { context.engine.cancel_flow(id, requester).await? } else { context.engine.cancel(id, requester).await? };
+    let run =
+        if flow { context.engine.for_flows().cancel_flow(id, requester).await? } else { context.engine.cancel(id, requester).await? };
     reply::json(StatusCode::ACCEPTED, &run)
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
     let selection = selection::read(context, query, job, &context.present()).await?;
     let cursor = query.one(CURSOR)?.map(history::read_cursor).transpose()?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let (page, next) = history::page_at(&context.store, &context.engine, &selection, cursor, query.limit()?).await?;
     // If the history is empty, checks whether the job exists or has existed.
     if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {

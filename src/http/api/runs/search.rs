@@ -45,7 +45,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let job = query.value(JOB, "the id of a job")?.map(JobId);
     let selection = selection::read(&context, query, job, &context.present()).await?;
     let search = OutputQuery::read(query, selection, query.limit()?.min(LINES_MAX) as usize, usize::MAX)?;
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let findings = search.run(&context).await?;
     if job.is_some_and(|job| findings.runs == 0 && !context.engine.job_existed(job)) {
         return Err(lookup::absent(is_current));

@@ -22,7 +22,7 @@ pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zo
     let (job_name, worker) = (name(JOB_NAME)?, name(WORKER)?);
     let backfill = query.value(BACKFILL, "the id of a backfill")?.map(RunId);
     // Its time has an index.
-    if let Some(known) = backfill.and_then(|id| context.engine.backfill(id).ok()) {
+    if let Some(known) = backfill.and_then(|id| context.engine.for_calendars().backfill(id).ok()) {
         filter.since = filter.since.max(Some(known.from));
         filter.until = Some(filter.until.map_or(known.until, |until| until.min(known.until)));
     }

@@ -11,9 +11,10 @@ use chrono_flow_model::{
     SkipOrder, UnixMs, form,
 };
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::CalendarGuard;
 
-impl EngineGuard {
+impl CalendarGuard<'_> {
     pub fn calendars(&self) -> Vec<Arc<CalendarRevision>> {
         self.engine.read(|engine| engine.calendars()).into_iter().filter(|calendar| self.sees_calendar(&calendar.name)).collect()
     }
@@ -44,14 +45,14 @@ impl EngineGuard {
 
     pub async fn calendar_jobs(&self, name: &str) -> Vec<(JobId, String)> {
         let jobs = self.engine.read_async(|engine| engine.calendar_jobs(name)).await;
-        jobs.into_iter().filter(|(_, job)| self.sees_name(job)).collect()
+        jobs.into_iter().filter(|(_, job)| self.for_flows().sees_name(job)).collect()
     }
 
     pub async fn set_calendar(&self, change: CalendarChange, requester: Requester) -> Outcome<CalendarEffects> {
         let name = self.calendar_meant(&change.name);
         self.to_change(CALENDAR, &name)?;
         let effects = self.engine.get()?.set_calendar(CalendarChange { name, ..change }, requester).await;
-        let mut effects = effects.map_err(|error| self.show_error(error))?;
+        let mut effects = effects.map_err(|error| self.for_flows().show_error(error))?;
         effects.skipped.retain(|moved| self.sees(moved.job_id));
         effects.kept.retain(|moved| self.sees(moved.job_id));
         effects.renumbered.retain(|moved| self.sees(moved.job_id));
@@ -74,7 +75,7 @@ impl EngineGuard {
 
     pub async fn skip(&self, job: JobId, at: Option<UnixMs>, is_undone: bool, requester: Requester) -> Outcome<SkipOrder> {
         if !self.caller.may_do_all() {
-            self.catch_up().await;
+            self.for_cluster().catch_up().await;
             self.need_on_job(job, SKIP.writer.right.permit())?;
         }
         self.engine.get()?.skip(job, at, is_undone, requester).await
@@ -108,18 +109,18 @@ impl EngineGuard {
 
     /// The engine, for a backfill of this job or its preview.
     async fn to_backfill(&self, job: JobId) -> Outcome<&dyn EngineApi> {
-        self.need_flow(job, Permit::Operate).await?;
+        self.for_flows().need_flow(job, Permit::Operate).await?;
         self.engine.get()
     }
 
     pub async fn steer_backfill(&self, id: RunId, action: BackfillAction, requester: Requester) -> Outcome<Backfill> {
         if !self.caller.may_do_all() {
-            self.catch_up().await;
+            self.for_cluster().catch_up().await;
             let job = self.backfill(id)?.job_id;
             match action {
                 // A pause of the job would pause it, too.
                 BackfillAction::Pause => self.need(self.over_job(job), Permit::Operate, "the job of this backfill")?,
-                BackfillAction::Resume | BackfillAction::Cancel => self.need_flow(job, Permit::Operate).await?,
+                BackfillAction::Resume | BackfillAction::Cancel => self.for_flows().need_flow(job, Permit::Operate).await?,
             }
         }
         self.engine.get()?.steer_backfill(id, action, requester).await.map(|backfill| self.show_backfill(backfill))
@@ -134,7 +135,7 @@ impl EngineGuard {
     /// The cause of a wait can name the locks and needs of a hidden step.
     fn show_backfill(&self, mut backfill: Backfill) -> Backfill {
         let is_waiting = backfill.state == BackfillState::Running && backfill.open > 0;
-        backfill.cause.take_if(|_| is_waiting && self.has_hidden_steps(backfill.job_id));
+        backfill.cause.take_if(|_| is_waiting && self.for_flows().has_hidden_steps(backfill.job_id));
         backfill
     }
 

@@ -70,7 +70,11 @@ impl EngineGuard {
     }
 
     pub(super) fn need_on_job(&self, id: JobId, needed: Permit) -> Outcome<Job> {
-        let job = self.engine.read(|engine| engine.job(id)).filter(|job| self.sees_name(&job.spec.name)).ok_or(EngineError::NoSuchJob)?;
+        let job = self
+            .engine
+            .read(|engine| engine.job(id))
+            .filter(|job| self.for_flows().sees_name(&job.spec.name))
+            .ok_or(EngineError::NoSuchJob)?;
         self.need(self.caller.rights.over_job(&job.spec.name), needed, &format!("the job `{}`", job.spec.name)).map(|()| job)
     }
 

@@ -3,9 +3,10 @@
 use chrono_flow_interface::{ClockWait, Requester};
 use chrono_flow_model::UnixMs;
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::ClusterGuard;
 
-impl EngineGuard {
+impl ClusterGuard<'_> {
     pub fn now(&self) -> Outcome<UnixMs> {
         self.engine.get()?.now()
     }

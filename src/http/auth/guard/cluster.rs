@@ -7,7 +7,8 @@ use chrono_flow_model::{NodeId, Permit, Trouble, TroubleCode, UnixMs};
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{JobFilter, StoreError};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::ClusterGuard;
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {
@@ -17,7 +18,7 @@ pub struct Readiness {
     pub troubles: Vec<Trouble>,
 }
 
-impl EngineGuard {
+impl ClusterGuard<'_> {
     pub async fn catch_up(&self) -> bool {
         self.engine.read_async(|engine| engine.catch_up()).await
     }
@@ -28,7 +29,7 @@ impl EngineGuard {
             cluster.troubles = cluster.troubles.into_iter().filter_map(|trouble| self.own_part(trouble)).collect();
         }
         cluster.database = cluster.database.filter(|_| self.inspects_all());
-        self.show_target_troubles(&mut cluster.troubles);
+        self.for_notifications().show_target_troubles(&mut cluster.troubles);
         cluster.troubles = grouped(cluster.troubles, LISTED_MAX);
         cluster
     }
@@ -38,9 +39,9 @@ impl EngineGuard {
         let is_shown = match trouble.audience() {
             Audience::AllTeams => true,
             Audience::InspectorsOfAll => false,
-            Audience::TeamsOfJobs => return trouble.for_team(|job| self.sees_name(job)),
+            Audience::TeamsOfJobs => return trouble.for_team(|job| self.for_flows().sees_name(job)),
             Audience::HolderOfToken => trouble.subject.as_deref() == self.caller.token.as_deref(),
-            Audience::ViewersOfCalendar => self.sees_calendar(trouble.subject.as_ref()?),
+            Audience::ViewersOfCalendar => self.for_calendars().sees_calendar(trouble.subject.as_ref()?),
             // `show_target_troubles` decides.
             Audience::UsersOfTarget | Audience::ManagersOfTarget { .. } => true,
         };

@@ -112,7 +112,7 @@ impl EngineGuard {
             let old = known.map(|known| known.notify).unwrap_or_default();
             let needed = if old == folder.notify { FOLDER.writer.right.permit() } else { Permit::Edit };
             self.need(self.caller.rights.over_folder(&path), needed, &format!("the folder `{path}`"))?;
-            self.need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
+            self.for_notifications().need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
         }
         self.engine.get()?.set_folder(path, folder, requester).await
     }

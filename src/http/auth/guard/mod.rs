@@ -1,12 +1,11 @@
 //! Restricts engine and database to the rights of the caller. Handlers get only what the caller may see, and a refusal for everything that
 //! the caller may not do. Engine and database are private to this folder, so a handler can't make a call that has no method here.
 //!
-//! - `checks` has `EngineGuard`. `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have its methods, one file for
-//!   each trait of `interface`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
-//! - `flows` has those for flows and locks, and checks the edges and locks of a job.
-//! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
-//! - `history` has `StoreGuard`, which only reads. `secrets` has the methods for stored secrets.
-//! - `timers` has those for timers. `job_changes` makes and previews the changes of jobs.
+//! - `checks` has `EngineGuard`, with the checks that all topics share. `jobs` and `runs` have its calls. `plan` keeps the plan that
+//!   callers share. `spellings` finds names in another Unicode form.
+//! - `topics` leads from it to the guard of each other topic, as in `engine.for_timers()`. These files have their calls: `job_changes`,
+//!   `flows`, `calendars`, `occurrences`, `timers`, `notifications`, `secrets`, `rights`, `workers`, and `cluster` with `clock`.
+//! - `history` has `StoreGuard`, which only reads.
 //!
 //! Invariants:
 //! - The current folder of a job counts, according to the ledger, not the folder in the request. To move a job, the caller needs the right
@@ -34,6 +33,7 @@ mod runs;
 mod secrets;
 mod spellings;
 mod timers;
+mod topics;
 mod workers;
 
 pub use checks::EngineGuard;

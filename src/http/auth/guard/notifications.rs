@@ -7,9 +7,10 @@ use chrono_flow_model::jobs::namer::{self, Namer};
 use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};
 use chrono_flow_model::{Deadline, DeliveryState, JobId, Notify, Permit, Permits, Target, TargetKind, Trouble};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::NotificationGuard;
 
-impl EngineGuard {
+impl NotificationGuard<'_> {
     /// Authors of jobs must know the targets.
     pub fn notifications(&self) -> Notifications {
         if !self.caller.rights.over_any().has(Permit::Edit) {
@@ -29,7 +30,7 @@ impl EngineGuard {
         // A job keeps the name of the target when it moves to another team.
         if let Err(EngineError::TargetNamed { by, .. }) = &mut outcome {
             by.first.retain(|namer| match namer {
-                Namer::Job(name) => self.sees_name(name),
+                Namer::Job(name) => self.for_flows().sees_name(name),
                 Namer::Folder(path) => self.caller.rights.overlap(path),
                 Namer::AllJobs | Namer::Cluster => true,
             });
@@ -146,7 +147,7 @@ impl EngineGuard {
 
     /// Another controller may have just changed a target.
     async fn current_notifications(&self) -> Outcome<Notifications> {
-        if !self.catch_up().await {
+        if !self.for_cluster().catch_up().await {
             return Err(EngineError::NoLeader("can't check the notification targets now".into()));
         }
         Ok(self.engine.read(|engine| engine.notifications()))

@@ -7,9 +7,10 @@ use chrono_flow_model::jobs::folder::{lies_in, split};
 use chrono_flow_model::settings::SECRET;
 use chrono_flow_model::{EnvValue, ErrorCode, JobSpec, Target, Warning};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::SecretGuard;
 
-impl EngineGuard {
+impl SecretGuard<'_> {
     pub async fn secrets(&self) -> Vec<SecretInfo> {
         let mut secrets = self.engine.read_async(|engine| engine.secrets()).await;
         let own = self.edited_folders();
@@ -38,7 +39,7 @@ impl EngineGuard {
 
     /// The stored spelling of a path, and its secret if there is one. Refuses a caller who may not change it.
     pub async fn secret_to_change(&self, typed: &str) -> Outcome<(String, Option<SecretInfo>)> {
-        self.catch_up().await;
+        self.for_cluster().catch_up().await;
         let all = self.secrets().await;
         let path = match split(typed) {
             (folder, name) if !folder.is_ascii() && all.iter().all(|it| it.path != typed) => {
@@ -79,7 +80,7 @@ impl EngineGuard {
         let named = Some(EnvValue::Secret(path.to_owned()));
         let is_user = |target: &Target| target.owner.is_none() && (target.url == named || target.key == named);
         if self.caller.may_do_all()
-            && self.notifications().targets.iter().any(|(_, target, _)| is_user(target))
+            && self.for_notifications().notifications().targets.iter().any(|(_, target, _)| is_user(target))
             && self.can_jobs_read(path).await
         {
             warnings.push(target_secret_open(path));

@@ -31,8 +31,8 @@ impl EngineGuard {
             }
             spec.name = name.into();
             if let Some(calendar) = spec.calendar.as_mut().filter(|typed| !typed.is_ascii()) {
-                self.catch_up().await;
-                *calendar = self.calendar_meant(calendar).into();
+                self.for_cluster().catch_up().await;
+                *calendar = self.for_calendars().calendar_meant(calendar).into();
             }
         }
         Ok(change)
@@ -43,7 +43,7 @@ impl EngineGuard {
             return Spellings::default();
         }
         // Another controller may have just stored the other form.
-        self.catch_up().await;
+        self.for_cluster().catch_up().await;
         let mut found = self.engine.read_async(|engine| engine.spellings(typed.to_owned())).await;
         found.jobs.retain(|name| self.caller.rights.over_job(name).has(Permit::See));
         found.folders.retain(|path| self.caller.rights.overlap(path));

@@ -9,7 +9,8 @@ use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::runs::size;
 use chrono_flow_model::{JobId, Permit, Permits, Timer, TimerEdit, UnixMs};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::TimerGuard;
 
 /// A position in the timers of a job: a time and a number.
 pub type TimerCursor = (UnixMs, u64);
@@ -17,13 +18,13 @@ pub type TimerCursor = (UnixMs, u64);
 /// A page is read in pieces of this many timers, because each may have 64 KiB of parameters.
 const TIMERS_AT_ONCE: usize = 32;
 
-impl EngineGuard {
+impl TimerGuard<'_> {
     /// Returns one result for each edit.
     pub async fn edit_timers(&self, job: JobId, edits: Vec<TimerEdit>) -> Outcome<Vec<Outcome<TimerEdited>>> {
         // Only a refusal waits for the leader. A step that this controller doesn't know yet is like one that is added later.
         let own = match self.need_to_edit(job, &edits) {
             Ok(own) => own,
-            Err(_) => self.need_current().await.and_then(|()| self.need_to_edit(job, &edits))?,
+            Err(_) => self.for_flows().need_current().await.and_then(|()| self.need_to_edit(job, &edits))?,
         };
         let engine = self.engine.get()?;
         let results = engine.edit_timers(job, edits, self.caller.name.to_string(), own.has(Permit::Operate)).await?;
@@ -34,7 +35,7 @@ impl EngineGuard {
         if let Some(error) = by_step {
             engine.note_refused_timer(job, error).await;
         }
-        Ok(results.into_iter().map(|result| result.map_err(|error| self.show_error(error))).collect())
+        Ok(results.into_iter().map(|result| result.map_err(|error| self.for_flows().show_error(error))).collect())
     }
 
     fn need_to_edit(&self, job: JobId, edits: &[TimerEdit]) -> Outcome<Permits> {
@@ -45,7 +46,7 @@ impl EngineGuard {
         let own = self.caller.rights.over_job(&name);
         self.need(own, Permit::Start, "this job")?;
         if !edits.iter().all(|edit| matches!(edit, TimerEdit::Delete { .. })) {
-            self.need_on_all(&self.engine.get()?.related(Relation::Later(job)), Permit::Start, "all later steps")?;
+            self.for_flows().need_on_all(&self.engine.get()?.related(Relation::Later(job)), Permit::Start, "all later steps")?;
         }
         Ok(own)
     }
@@ -95,7 +96,7 @@ impl EngineGuard {
 
     /// The number of timers and deliveries that have ended with work left.
     pub fn undone_timers(&self, job: JobId) -> u64 {
-        self.jobs_in_trouble(Some(job)).iter().map(|(_, health)| health.timers()).sum()
+        self.for_occurrences().jobs_in_trouble(Some(job)).iter().map(|(_, health)| health.timers()).sum()
     }
 
     /// For all folders together.

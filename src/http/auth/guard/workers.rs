@@ -6,9 +6,10 @@ use chrono_flow_model::settings::{DRAINED, INVITATION, SECRET, WORKER_LABELS};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{Invitation, JobSpec, Warning, WorkerId, WorkerInfo, WorkerState};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::WorkerGuard;
 
-impl EngineGuard {
+impl WorkerGuard<'_> {
     pub fn workers(&self) -> Vec<WorkerInfo> {
         self.engine.read(|engine| engine.workers())
     }

@@ -37,7 +37,7 @@ pub fn job(context: &Context, job: &Job) -> Value {
     (thing[id], thing[revision], thing[created_at]) = (json!(job.id), json!(job.revision), json!(job.created_at));
     thing[field!(Job, updated_at)] = json!(job.updated_at);
     if !job.spec.after.is_empty() || !job.spec.needs.is_empty() {
-        thing[DELETED_LINKS] = json!(context.engine.deleted_links(job.id));
+        thing[DELETED_LINKS] = json!(context.engine.for_flows().deleted_links(job.id));
     }
     thing
 }
@@ -49,12 +49,18 @@ pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -
         "folder" => {
             engine.folders().await?.into_iter().filter(|it| is_wanted(&it.path)).map(|it| json!(FolderListed::new(it, true))).collect()
         }
-        LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
-        HOOK => engine.own_hooks().iter().filter(|hook| is_wanted(&hook.name)).map(|hook| json!(hook)).collect(),
-        CALENDAR => engine.calendars().iter().filter(|it| is_wanted(&it.name)).map(|it| json!(CalendarView::new(it, None))).collect(),
+        LOCK => engine.for_flows().locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
+        HOOK => engine.for_hooks().own_hooks().iter().filter(|hook| is_wanted(&hook.name)).map(|hook| json!(hook)).collect(),
+        CALENDAR => engine
+            .for_calendars()
+            .calendars()
+            .iter()
+            .filter(|it| is_wanted(&it.name))
+            .map(|it| json!(CalendarView::new(it, None)))
+            .collect(),
         "target" if has(Permit::Edit) => targets::views(context).iter().map(|target| json!(target)).collect(),
-        "notifications" if has(Permit::Edit) => vec![json!(engine.notifications().announcements.without_secrets())],
-        "access" if has(Permit::Administer) => engine.access_rules().await?.iter().map(|rule| json!(rule)).collect(),
+        "notifications" if has(Permit::Edit) => vec![json!(engine.for_notifications().notifications().announcements.without_secrets())],
+        "access" if has(Permit::Administer) => engine.for_rights().access_rules().await?.iter().map(|rule| json!(rule)).collect(),
         _ => return Ok(None),
     }))
 }
@@ -117,11 +123,11 @@ pub async fn add_flows(context: &Context, documents: &[Document], there: &mut Th
     for name in names {
         tokio::task::coop::consume_budget().await;
         let Some(named) = engine.job_named(&engine.job_meant(&name).await).filter(|job| !seen.contains(&job.id)) else { continue };
-        let flow = engine.job_flow(named.id).steps.into_iter().filter_map(|step| step.job_id).chain([named.id]);
+        let flow = engine.for_flows().job_flow(named.id).steps.into_iter().filter_map(|step| step.job_id).chain([named.id]);
         for Job { id, spec, .. } in flow.filter(|id| seen.insert(*id)).filter_map(|id| engine.job(id)) {
             if !there.contains_key(&(kind.key, spec.name.to_string())) {
                 let mut thing = json!(ties(spec, has_hooks));
-                thing[DELETED_LINKS] = json!(engine.deleted_links(id));
+                thing[DELETED_LINKS] = json!(engine.for_flows().deleted_links(id));
                 existing::add(there, kind, thing);
             }
         }

@@ -35,7 +35,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     };
     let is_download = query.boolean("download")?.unwrap_or(false);
     let bytes_max = if is_download { PAGE_BYTES_MAX } else { TEXT_BYTES_MAX };
-    let is_current = context.engine.catch_up().await;
+    let is_current = context.engine.for_cluster().catch_up().await;
     let export = in_time(collect(&context, folder.as_deref(), job.as_ref(), bytes_max)).await?;
     let mut exported = export.map(Export::finish).transpose().map_err(Problem::forbidden)?;
     if let Some(Exported { notes, .. }) = exported.as_mut().filter(|_| !is_current) {

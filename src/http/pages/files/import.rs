@@ -78,7 +78,7 @@ fn pasted(form: &Form) -> Pasted {
 async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem> {
     let now = context.now_to_show();
     let mut read = pasted.read(now).map_err(|why| Problem::new(ErrorCode::InvalidValue, why))?;
-    if !context.engine.catch_up().await {
+    if !context.engine.for_cluster().catch_up().await {
         return Err(Problem::unavailable("there is no plan, because this controller has no contact with a leader. Try again soon"));
     }
     let there = server::look_up(context, &read.documents.read).await?;
@@ -87,10 +87,11 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
     let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
     rehearsal.rights = Some(context.caller.rights.clone());
     rehearsal.policies = context.engine.policies(None);
-    rehearsal.targets = Some(context.engine.notifications().targets);
+    rehearsal.targets = Some(context.engine.for_notifications().notifications().targets);
     let world = World { now, time_zone: context.settings.time_zone.to_string(), sees_secrets: existing::sees_secrets(context) };
-    let mut preview =
-        Preview::new(read, &there, &world, rehearsal, |id| Some(context.engine.agenda(&context.engine.job(id)?, None)?.marks().clone()));
+    let mut preview = Preview::new(read, &there, &world, rehearsal, |id| {
+        Some(context.engine.for_calendars().agenda(&context.engine.job(id)?, None)?.marks().clone())
+    });
     for (step, row) in preview.steps.iter().zip(&mut preview.rows) {
         let job = ["env", "http", "container"].iter().any(|field| step.fields.contains_key(*field)).then(|| step.job()).flatten();
         row.notes.extend(job.iter().flat_map(|job| lookup::warnings::of_workers(context, job)).map(|warning| warning.to_string()));
@@ -107,7 +108,7 @@ async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem
 
 /// What the server would say to this job now, before the other steps of the plan.
 async fn notes_of_server(context: &Arc<Context>, spec: JobSpec) -> Vec<String> {
-    match context.engine.allow(JobChange::PutByName { expected: None, spec }).await {
+    match context.engine.for_job_changes().allow(JobChange::PutByName { expected: None, spec }).await {
         Ok(allowed) => {
             let warnings = lookup::warnings::of_replacing(context, &allowed).into_iter();
             warnings.chain(pauses::of_replacing(context, &allowed).await).map(|warning| warning.to_string()).collect()

@@ -53,7 +53,9 @@ async fn one(context: &Context, step: &Step) -> Result<Saved, Problem> {
         "target" => signing_key = targets::set(context, name, json::read(fields, &now)?).await?.1,
         "notifications" => drop(targets::set_announcements(context, json::read(fields, &now)?).await?),
         "access" => drop(access::keep(context, AccessRule { name: name.into(), ..json::read(fields, &now)? }).await?),
-        LOCK => context.engine.set_lock(name.to_owned(), Some(json::read(fields, &now)?), context.caller.requester(None)).await?,
+        LOCK => {
+            context.engine.for_flows().set_lock(name.to_owned(), Some(json::read(fields, &now)?), context.caller.requester(None)).await?
+        }
         HOOK => signing_key = hooks::save(context, name, json::read(fields, &now)?).await?.1.key,
         CALENDAR => drop(set_calendar(context, step, false).await?),
         "folder" => {
@@ -71,7 +73,7 @@ pub async fn set_calendar(context: &Context, step: &Step, is_dry_run: bool) -> R
     let expected = Some(step.there[field!(CalendarView, revision)].as_u64().unwrap_or(0));
     let calendar = Some(json::read(step.fields.clone(), &context.present())?);
     let change = CalendarChange { name: step.name.clone(), calendar, expected, is_dry_run };
-    Ok(context.engine.set_calendar(change, context.caller.requester(None)).await?)
+    Ok(context.engine.for_calendars().set_calendar(change, context.caller.requester(None)).await?)
 }
 
 async fn change_job(context: &Context, step: &Step) -> Result<JobId, Problem> {
@@ -80,7 +82,12 @@ async fn change_job(context: &Context, step: &Step) -> Result<JobId, Problem> {
     let (id, revision) = step.known_job().or_else(created).ok_or_else(Problem::no_such_job)?;
     let current = context.engine.job(id).ok_or_else(Problem::no_such_job)?;
     let spec = job_json::parse(&step.named_fields(), Some(&current), context.reading())?;
-    match context.engine.change(JobChange::Replace { id, expected: Some(revision), spec }, context.caller.requester(None)).await {
+    match context
+        .engine
+        .for_job_changes()
+        .change(JobChange::Replace { id, expected: Some(revision), spec }, context.caller.requester(None))
+        .await
+    {
         Err(EngineError::Stale { .. }) => Err(Problem::stale("somebody has just changed this job. Show the plan again")),
         changed => Ok(changed.map(|_| id)?),
     }

@@ -32,12 +32,14 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     // A periodic refresh only renews the progress, so it must not read the history again.
     let preview = match asked(typed.each_ref().map(String::as_str), &visit.clock) {
         _ if typed.iter().all(String::is_empty) || visit.refresh_key(&request).is_some() => None,
-        Ok(asked) => Some(context.engine.preview_backfill(job.id, asked).await.map(|found| (asked, found)).map_err(Problem::from)),
+        Ok(asked) => {
+            Some(context.engine.for_calendars().preview_backfill(job.id, asked).await.map(|found| (asked, found)).map_err(Problem::from))
+        }
         Err(problem) => Some(Err(problem)),
     };
     let status = preview.as_ref().and_then(|preview| preview.as_ref().err()).map_or(StatusCode::OK, |problem| problem.status);
     let preview = preview.as_ref().map(|preview| preview.as_ref().map_err(|problem| problem.detail.as_str()));
-    let mut backfills = context.engine.backfills(Some(job.id));
+    let mut backfills = context.engine.for_calendars().backfills(Some(job.id));
     backfills.truncate(BACKFILLS_SHOWN);
     let page = BackfillPage { job: &job, typed: &typed, preview, backfills: &backfills };
     visit.answer(status, "jobs", &job.spec.name, &backfill(&page, &visit.clock))
@@ -57,19 +59,19 @@ fn asked([from, until, only, parallel_max]: [&str; 4], clock: &Clock) -> Result<
 pub async fn start(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     let (context, asked) = (visit.context, asked(FIELDS.map(|name| form.text(name)), &visit.clock)?);
     if form.get("sure").is_none() {
-        let families = context.engine.families_at(&[(job, asked.from)]).await.unwrap_or_default();
+        let families = context.engine.for_occurrences().families_at(&[(job, asked.from)]).await.unwrap_or_default();
         for run in Vec::from_iter(families.iter().filter_map(|family| Some(family.of(job)?.run_id))) {
-            let root = context.engine.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job);
+            let root = context.engine.for_occurrences().occurrences_with(run).await?.into_iter().find(|it| it.job_id == job);
             if root.is_some_and(|it| it.may_be_repaired || it.redone_by.is_some() || !it.lost_steps().is_empty()) {
                 return Ok(reply::redirect(&preview_link(job, asked.from, asked.until, asked.only)));
             }
         }
     }
-    Ok(reply::redirect(&runs_link(context.engine.start_backfill(job, asked, context.caller.requester(None)).await?.id)))
+    Ok(reply::redirect(&runs_link(context.engine.for_calendars().start_backfill(job, asked, context.caller.requester(None)).await?.id)))
 }
 
 pub async fn steer(context: &Context, form: &Form, action: BackfillAction) -> Result<(), Problem> {
     let id = form.text("backfill").parse().map_err(|_| Problem::malformed("the form names no backfill. Reload the page"))?;
-    context.engine.steer_backfill(RunId(id), action, context.caller.requester(None)).await?;
+    context.engine.for_calendars().steer_backfill(RunId(id), action, context.caller.requester(None)).await?;
     Ok(())
 }

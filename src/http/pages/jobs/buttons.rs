@@ -48,7 +48,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         (action @ ("again" | "again_flow"), None) => return run_again(&context, run()?, action == "again_flow").await,
-        ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
+        ("cancel_flow", None) => drop(context.engine.for_flows().cancel_flow(run()?, context.caller.requester(None)).await?),
         (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
         ("repeat" | "repeat_from" | "repeat_only" | "repeat_rest" | "mark_done", None) => {
             return repair::submit(&context, run()?, form).await;
@@ -59,7 +59,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("start" | "start_flow", None) => return start::submit(visit, job()?, form).await,
         (action @ ("skip" | "undo_skip"), None) => {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;
-            context.engine.skip(job()?, Some(at), action == "undo_skip", context.caller.requester(None)).await?;
+            context.engine.for_calendars().skip(job()?, Some(at), action == "undo_skip", context.caller.requester(None)).await?;
         }
         ("repeat_timers", None) => return timers::undone::repeat(&visit, job()?, form).await,
         ("dismiss_timers", None) => return timers::undone::dismiss(&visit, job()?, form).await,
@@ -108,7 +108,11 @@ async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = lookup::load(context, run.job_id).await?;
     // The root of a manual flow also has the values for later steps. An older leader would hand it those.
-    let later = if context.engine.cluster().level >= OCCURRENCES { context.engine.later_steps(job.id) } else { Vec::new() };
+    let later = if context.engine.for_cluster().cluster().level >= OCCURRENCES {
+        context.engine.for_flows().later_steps(job.id)
+    } else {
+        Vec::new()
+    };
     if let Some(name) = run.parameters.keys().find(|name| later.iter().chain([&job]).all(|it| !it.spec.parameters.contains_key(*name))) {
         let why = format!(
             "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now…” on the page of the job"
@@ -116,7 +120,7 @@ async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
         return Err(Problem::new(ErrorCode::UnknownField, why));
     }
     let started = match is_flow {
-        true => context.engine.trigger_flow(job.id, run.parameters, context.caller.requester(None)).await?,
+        true => context.engine.for_flows().trigger_flow(job.id, run.parameters, context.caller.requester(None)).await?,
         false => {
             let own = run.parameters.into_iter().filter(|(name, _)| job.spec.parameters.contains_key(name));
             context.engine.trigger(job.id, own.collect(), context.caller.requester(None)).await?
@@ -131,7 +135,7 @@ async fn resume(context: &Context, id: RunId, is_from_step: bool) -> Answer {
     if is_from_step {
         from = Some(history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id);
     }
-    let flow = context.engine.resume_flow(id, from, context.caller.requester(None)).await?;
+    let flow = context.engine.for_flows().resume_flow(id, from, context.caller.requester(None)).await?;
     let is_new = |run: &&Run| run.flow.as_ref().is_some_and(|place| place.resumes == flow.resumes);
     let first = flow.steps.iter().filter_map(|step| step.run.as_ref()).find(is_new);
     Ok(reply::redirect(&format!("/ui/runs/{}", first.map_or(id, |run| run.id))))
@@ -179,7 +183,7 @@ async fn act_on(context: &Context, id: JobId, form: &Form) -> Result<Option<Run>
         }
         "run_flow" => {
             engine.job(id).iter().try_for_each(start::check_defaults)?;
-            return Ok(Some(engine.trigger_flow(id, BTreeMap::new(), requester).await?.run));
+            return Ok(Some(engine.for_flows().trigger_flow(id, BTreeMap::new(), requester).await?.run));
         }
         "delete" if form.all("force").any(|forced| forced.parse() == Ok(id.0)) => JobChange::ForceDelete { id, expected: None },
         "delete" => JobChange::Delete { id, expected: None },
@@ -190,7 +194,7 @@ async fn act_on(context: &Context, id: JobId, form: &Form) -> Result<Option<Run>
         "restore" => restoration(context, id, form.text("version").parse().unwrap_or_default()).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     };
-    engine.change(change, requester).await?;
+    engine.for_job_changes().change(change, requester).await?;
     Ok(None)
 }
 

@@ -50,10 +50,10 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
     let (mut forced, mut children) = (Vec::new(), BTreeSet::new());
     let mut dropped = Vec::new();
     for id in ids.iter().filter(|_| action == "delete") {
-        let own = visit.context.engine.dependants(*id);
-        let queue = visit.context.engine.timer_queue(*id);
+        let own = visit.context.engine.for_flows().dependants(*id);
+        let queue = visit.context.engine.for_timers().timer_queue(*id);
         // Forcing it for its timers would spare the refusal that tells of children in other folders.
-        are_parents |= queue.is_some() && own.is_empty() && visit.context.engine.has_dependants(*id);
+        are_parents |= queue.is_some() && own.is_empty() && visit.context.engine.for_flows().has_dependants(*id);
         forced.extend((are_parents || !own.is_empty() || queue.is_some()).then(|| ("force", id.to_string())));
         dropped.extend(queue.map(|queue| format!("{} of {}", queue.size_in_words(), queue.job_name)));
         children.extend(own);
@@ -67,8 +67,11 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, mut are_paren
     if !dropped.is_empty() {
         warning += &format!(" This drops {}. Nobody is told that this work stays undone.", ui::listed(dropped.into_iter()));
     }
-    let deleted = ids.iter().filter(|_| action == "delete").filter_map(|id| visit.context.engine.allow_deletion(*id).ok());
-    warning.extend(deleted.flat_map(|it| visit.context.engine.warnings_before(&it)).take(NAMES_SHOWN).map(|it| format!(" {it}")));
+    let deleted =
+        ids.iter().filter(|_| action == "delete").filter_map(|id| visit.context.engine.for_job_changes().allow_deletion(*id).ok());
+    warning.extend(
+        deleted.flat_map(|it| visit.context.engine.for_job_changes().warnings_before(&it)).take(NAMES_SHOWN).map(|it| format!(" {it}")),
+    );
     warning.extend(warnings.iter().take(NAMES_SHOWN).map(|it| format!(" {} {}", it.text, it.remedy)));
     let anyway = if warning.is_empty() { "" } else { " anyway" };
     let question = Question {

@@ -160,7 +160,7 @@ impl<'a> Editing<'a> {
             None => JobChange::Create(job.spec.clone()),
         };
         // A draft that the caller may not save is judged only by itself, and by what the caller sees.
-        let Ok(allowed) = context.engine.allow(change).await else { return lookup::warnings::of_job(context, &job) };
+        let Ok(allowed) = context.engine.for_job_changes().allow(change).await else { return lookup::warnings::of_job(context, &job) };
         let dropped = pauses::of_edit(context, self.current.as_ref(), &job.spec).await;
         lookup::warnings::of_draft(context, &job, self.current.as_ref(), &allowed).into_iter().chain(dropped).collect()
     }
@@ -208,7 +208,12 @@ impl<'a> Editing<'a> {
             None => JobChange::Create(spec),
         };
         let is_forced = self.typed.get("force").is_some();
-        let changed = context.engine.change_or_force(change, is_forced, context.caller.requester(None)).await.map_err(Problem::from);
+        let changed = context
+            .engine
+            .for_job_changes()
+            .change_or_force(change, is_forced, context.caller.requester(None))
+            .await
+            .map_err(Problem::from);
         let problem = match changed.and_then(|changed| changed.job.ok_or_else(Problem::no_such_job)) {
             Ok(job) => return Ok(job.id),
             Err(problem) => problem,
@@ -359,7 +364,8 @@ fn ahead(context: &Arc<Context>, fields: &Map<String, Value>, current: Option<&J
         told = Some(schedules::of_text(context, Preview { time_zone: text("time_zone"), name, count: RUNS_SHOWN, ..read })?);
     }
     // The moves and skips of the stored job outlast the edit.
-    let marked = current.filter(|job| told.is_some() && context.engine.agenda(job, None).is_some_and(|agenda| !agenda.marks().is_empty()));
+    let marked = current
+        .filter(|job| told.is_some() && context.engine.for_calendars().agenda(job, None).is_some_and(|agenda| !agenda.marks().is_empty()));
     if marked.is_some() || text("at").and(text("calendar")).is_some() {
         let (mut draft, now) = (with(days, &["schedule", "at", "time_zone", "starts_at", "ends_at"]), reading.now);
         draft.extend([("name".into(), "preview".into()), ("command".into(), "true".into())]);
@@ -367,7 +373,7 @@ fn ahead(context: &Arc<Context>, fields: &Map<String, Value>, current: Option<&J
             let (id, created_at) = current.map_or((JobId(0), now), |job| (job.id, job.created_at));
             let spec = JobSpec { name: text("name").unwrap_or_default().into(), ..spec };
             let job = Job { id, revision: 1, created_at, updated_at: now, effective_from: now, spec };
-            told = Some(Next::of(&job, context.engine.agenda(&job, None), now, now, RUNS_SHOWN as usize));
+            told = Some(Next::of(&job, context.engine.for_calendars().agenda(&job, None), now, now, RUNS_SHOWN as usize));
         }
     }
     let Some(told) = told else { return Ok(None) };

@@ -63,7 +63,7 @@ async fn load(context: &Context, query: &Query) -> Result<(String, Folder), Prob
     if !context.caller.rights.over_folder(&path).has(Permit::Edit) {
         return Err(Problem::forbidden(format!("this needs the role `editor` on the folder `{path}`")));
     }
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let folder = set_on(context, &path).await?;
     Ok((path, folder))
 }

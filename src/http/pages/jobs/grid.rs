@@ -27,7 +27,8 @@ pub async fn read(visit: &Visit<'_>, root: &Job, flow: &JobFlow, view: View) -> 
 pub fn last_if_all_is_well(context: &Context, page: &GridPage) -> Option<Occurrence> {
     let mut all = page.grid.columns.iter().map(|column| &column.occurrence);
     let newest = all.next_back().filter(|it| it.verdict().is_success() && page.view.until.is_none())?;
-    let is_well = all.all(|it| it.result != OccurrenceResult::Open) && context.engine.jobs_in_trouble(Some(page.root)).is_empty();
+    let is_well =
+        all.all(|it| it.result != OccurrenceResult::Open) && context.engine.for_occurrences().jobs_in_trouble(Some(page.root)).is_empty();
     is_well.then(|| newest.clone())
 }
 
@@ -41,12 +42,12 @@ pub async fn newest(visit: &Visit<'_>, job: &Job, until: Option<UnixMs>, count: 
     }
     let engine = &visit.context.engine;
     let mut query = OccurrenceQuery { job: Some(job.id), until, limit: count, ..OccurrenceQuery::default() };
-    let mut page = engine.occurrences(query.clone()).await?;
+    let mut page = engine.for_occurrences().occurrences(query.clone()).await?;
     let mut left = IDLE_RUNS_MAX / steps.max(1);
     while left > 0 && page.next.is_some() && page.occurrences.chunk_by(folds).count() < count {
         query = OccurrenceQuery { after: page.next, limit: left.min(4 * query.limit), ..query };
         left -= query.limit;
-        let more = engine.occurrences(query.clone()).await?;
+        let more = engine.for_occurrences().occurrences(query.clone()).await?;
         page.occurrences.extend(more.occurrences);
         page.next = more.next;
         page.is_from_ledger |= more.is_from_ledger;
@@ -57,7 +58,7 @@ pub async fn newest(visit: &Visit<'_>, job: &Job, until: Option<UnixMs>, count: 
 async fn by_runs(context: &Context, runs: &[Run], count: usize) -> Result<Vec<Occurrence>, Problem> {
     let mut found = Vec::new();
     for run in runs {
-        found.extend(context.engine.occurrences_with(run.id).await?.into_iter().find(|it| it.job_id == run.job_id));
+        found.extend(context.engine.for_occurrences().occurrences_with(run.id).await?.into_iter().find(|it| it.job_id == run.job_id));
         found.dedup_by_key(|it| it.run_id);
         if found.len() == count {
             break;

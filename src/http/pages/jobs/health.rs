@@ -24,7 +24,11 @@ pub fn bad_states() -> Vec<RunState> {
 
 pub async fn jobs_in_trouble(visit: &Visit<'_>) -> Result<Vec<(JobId, Arc<JobHealth>)>, Problem> {
     let engine = &visit.context.engine;
-    if engine.cluster().level >= OCCURRENCES { Ok(engine.jobs_in_trouble(None)) } else { from_runs(visit).await }
+    if engine.for_cluster().cluster().level >= OCCURRENCES {
+        Ok(engine.for_occurrences().jobs_in_trouble(None))
+    } else {
+        from_runs(visit).await
+    }
 }
 
 /// An engine below level 7 keeps no health, and that must not read as “All is well”. Each job is then judged by its own runs.
@@ -74,7 +78,7 @@ pub struct UndoneFlow {
 /// The undone flows of the last day, and at most `older_max` before it. The ledger names them, so nothing is searched.
 pub async fn undone_flows(visit: &Visit<'_>, older_max: usize, is_wanted: impl Fn(JobId) -> bool) -> Result<Vec<UndoneFlow>, Problem> {
     let engine = &visit.context.engine;
-    let mut times = engine.unfinished_flows().await?;
+    let mut times = engine.for_occurrences().unfinished_flows().await?;
     times.retain(|(root, _)| is_wanted(*root));
     times.truncate(UNDONE_MAX.min(times.partition_point(|(_, due)| *due >= visit.now() - DAY_MS) + older_max));
     let undone = |Family { occurrences, runs }| {
@@ -82,5 +86,5 @@ pub async fn undone_flows(visit: &Visit<'_>, older_max: usize, is_wanted: impl F
         let has_succeeded = runs.iter().any(|run| run.job_id == root.job_id && run.state == RunState::Succeeded && !run.is_backfill());
         Some(UndoneFlow { looks_done: has_succeeded && root.step.is_some() && root.due_at >= visit.now() - DAY_MS, root })
     };
-    Ok(engine.families_at(&times).await?.into_iter().filter_map(undone).collect())
+    Ok(engine.for_occurrences().families_at(&times).await?.into_iter().filter_map(undone).collect())
 }

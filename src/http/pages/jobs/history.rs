@@ -45,11 +45,11 @@ pub async fn read(visit: &Visit<'_>, job: &Job, period: Period) -> Result<Histor
         history.intended.remove(&step);
     }
     let engine = &visit.context.engine;
-    let steps = engine.job_flow(job.id).steps.len();
+    let steps = engine.for_flows().job_flow(job.id).steps.len();
     if (steps > 1 || has_repairs) && job.spec.after.is_empty() {
         let limit = (STEPS_MAX / steps.max(1)).max(FLOWS_MIN);
         let flows = OccurrenceQuery { job: Some(job.id), since: Some(from), limit, ..OccurrenceQuery::default() };
-        let occurrences = engine.occurrences(flows).await?.occurrences;
+        let occurrences = engine.for_occurrences().occurrences(flows).await?.occurrences;
         history.add_flows(&occurrences);
         history.add_repairs(&occurrences);
         history.flows_since.take_if(|_| steps <= 1);

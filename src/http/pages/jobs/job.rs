@@ -74,16 +74,16 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         async { if has_grid { Ok(None) } else { Ok(lookup::last_runs(context, std::slice::from_ref(job)).await?.newest.remove(&job.id)) } };
     let (grid, (runs, history, newest), last) = futures::try_join!(grid, charts, last_run)?;
     let occurrence = match grid.as_ref().and_then(|page| grid::last_if_all_is_well(context, page)) {
-        None => context.engine.last_occurrences(&[job.id]).await?.pop(),
+        None => context.engine.for_occurrences().last_occurrences(&[job.id]).await?.pop(),
         known => known,
     };
     let is_empty = tab == Tab::Runs && grid.as_ref().map_or(runs.is_empty(), |page| page.grid.columns.is_empty());
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
-    let mut backfills = context.engine.backfills(Some(job.id));
+    let mut backfills = context.engine.for_calendars().backfills(Some(job.id));
     backfills.retain(|backfill| backfill.ended_at.is_none_or(|at| visit.now().since(at) < ENDED_BACKFILL_MS));
     let shown = if has_grid { ties.flow.steps.iter().filter_map(|step| step.job_id).collect() } else { vec![job.id] };
     let page = JobPage {
-        deadlines: shown.into_iter().filter_map(|job| context.engine.deadline(job)).collect(),
+        deadlines: shown.into_iter().filter_map(|job| context.engine.for_notifications().deadline(job)).collect(),
         job,
         backfills,
         exceptions: [skips::by_calendar(&ahead), skips::requested(context, job)].concat(),
@@ -96,14 +96,14 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         occurrence,
         occurrences: &newest.occurrences,
         last,
-        workers: context.engine.ready_workers(&job.spec),
+        workers: context.engine.for_workers().ready_workers(&job.spec),
         rule: context.engine.notification_rule(job.id),
         history,
         ties,
         grid,
         warnings: ahead.warnings.details,
-        timers: context.engine.timer_queue(job.id),
-        undone_timers: context.engine.undone_timers(job.id),
+        timers: context.engine.for_timers().timer_queue(job.id),
+        undone_timers: context.engine.for_timers().undone_timers(job.id),
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
@@ -117,12 +117,19 @@ fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
     let (engine, spec) = (&visit.context.engine, &job.spec);
     let names = spec.after.iter().map(|edge| &edge.job).chain(spec.needs.iter().map(|need| &need.job));
     let linked = names.filter_map(|name| Some((name.clone(), engine.job_named(name)?.id))).collect();
-    let flow = engine.job_flow(job.id);
+    let flow = engine.for_flows().job_flow(job.id);
     let reports = |root| engine.notification_rule(root).is_some_and(|rule| rule.on.contains(&Event::Failure));
     let root = flow.steps.iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let reporting_root = root.filter(|root| !spec.after.is_empty() && root.job_id.is_none_or(reports)).cloned();
-    let hooks = engine.hooks_of(job.id).into_iter().filter(|hook| hook.job_id.is_some()).map(|hook| hook.name).collect();
-    Ties { flow, hooks, reporting_root, linked, deleted: engine.deleted_links(job.id), is_flow_forbidden: engine.starts_only(job.id) }
+    let hooks = engine.for_hooks().hooks_of(job.id).into_iter().filter(|hook| hook.job_id.is_some()).map(|hook| hook.name).collect();
+    Ties {
+        flow,
+        hooks,
+        reporting_root,
+        linked,
+        deleted: engine.for_flows().deleted_links(job.id),
+        is_flow_forbidden: engine.for_flows().starts_only(job.id),
+    }
 }
 
 /// The fields that differ from their defaults.

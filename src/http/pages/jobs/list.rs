@@ -68,7 +68,7 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     // A step has a change and an age of its own. And the engine does not know the last runs, so it can't say whether a root matches.
     asked.folds_steps = matches!(asked.order.by, SortBy::Name | SortBy::NextRun) && matches!(&*last, "" | "bad");
     let mut failing = Vec::from_iter(health::jobs_in_trouble(visit).await?.into_iter().map(|(job, _)| job));
-    let deadlines = context.engine.deadlines(None, FAILING_MAX).await?;
+    let deadlines = context.engine.for_notifications().deadlines(None, FAILING_MAX).await?;
     failing.extend(deadlines.iter().filter(|it| it.state == DeadlineState::Overdue).map(|it| it.job_id));
     let (page, next) = find(context, asked.clone(), &last, &failing).await?;
     let steps_of = |root: &Job| page.steps.get(&root.id).into_iter().flatten().filter_map(|step| visit.job(*step));
@@ -109,22 +109,24 @@ async fn read_rows<'a>(visit: &Visit<'_>, jobs: &'a [Job]) -> Result<Vec<JobRow<
     let context = visit.context;
     let ids = Vec::from_iter(jobs.iter().map(|job| job.id));
     let scopes = Vec::from_iter(ids.iter().copied().map(Scope::Job));
+    let guard = context.engine.for_occurrences();
     let (mut last_runs, days, flows, occurrences, mut recent) = futures::try_join!(
         lookup::last_runs(context, jobs),
         visit.last_days(&scopes),
         health::undone_flows(visit, 0, |root| ids.contains(&root)),
-        context.engine.last_occurrences(&ids).err_into(),
-        context.engine.recent_occurrences(&ids, RESULTS_SHOWN).err_into(),
+        guard.last_occurrences(&ids).err_into(),
+        guard.recent_occurrences(&ids, RESULTS_SHOWN).err_into(),
     )?;
     let mut rows = Vec::new();
     for (job, mut day) in jobs.iter().zip(days) {
         flows.iter().filter(|flow| flow.root.job_id == job.id && flow.looks_done).for_each(|flow| recount(&mut day.steps, &flow.root));
         let paused_by = context.engine.paused_by(&job.spec.name);
-        let next = next_fires(job, context.engine.agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
-            .first()
-            .copied();
+        let next =
+            next_fires(job, context.engine.for_calendars().agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
+                .first()
+                .copied();
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        let has_deleted_link = !context.engine.deleted_links(job.id).is_empty();
+        let has_deleted_link = !context.engine.for_flows().deleted_links(job.id).is_empty();
         rows.push(JobRow {
             job,
             in_words: in_words(&job.spec),
@@ -136,7 +138,7 @@ async fn read_rows<'a>(visit: &Visit<'_>, jobs: &'a [Job]) -> Result<Vec<JobRow<
             intended: super::skips::intended(context, job, &day.steps),
             day,
             recent: recent.extract_if(.., |it| it.job_id == job.id).collect(),
-            overdue: context.engine.deadline(job.id).filter(|it| it.state == DeadlineState::Overdue),
+            overdue: context.engine.for_notifications().deadline(job.id).filter(|it| it.state == DeadlineState::Overdue),
             steps: Vec::new(),
         });
     }
@@ -207,7 +209,7 @@ async fn find(context: &Context, mut asked: Sorting, last: &str, failing: &[JobI
 async fn last_states(context: &Context, jobs: &[Job]) -> Result<HashMap<JobId, RunState>, Problem> {
     let mut states = HashMap::from_iter(lookup::last_runs(context, jobs).await?.newest.into_iter().map(|(job, run)| (job, run.state)));
     let succeeded = Vec::from_iter(states.iter().filter(|(_, state)| **state == RunState::Succeeded).map(|(job, _)| *job));
-    states.extend(context.engine.last_occurrences(&succeeded).await?.iter().map(|it| (it.job_id, as_state(it))));
+    states.extend(context.engine.for_occurrences().last_occurrences(&succeeded).await?.iter().map(|it| (it.job_id, as_state(it))));
     Ok(states)
 }
 

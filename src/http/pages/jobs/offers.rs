@@ -19,21 +19,21 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
         Namer::Job(name) | Namer::Folder(name) => &**name,
         Namer::AllJobs | Namer::Cluster => "",
     };
-    let (rights, notifications) = (&context.caller.rights, context.engine.notifications());
+    let (rights, notifications) = (&context.caller.rights, context.engine.for_notifications().notifications());
     let may_start = |target: &Target| target.job.as_deref().is_some_and(|job| rights.over_job(job).has(Permit::Operate));
     let is_usable = |target: &Target| (name.is_empty() || target.serves(namer)) && (target.kind != TargetKind::Job || may_start(target));
     let targets = notifications.targets.iter().filter(|(_, target, _)| is_usable(target));
     let folders = if folders_of(name).next().is_some() { context.engine.folders().await.unwrap_or_default() } else { Vec::new() };
     let above = folders_of(name).filter_map(|path| folders.iter().find(|folder| folder.path == path));
     let above = above.map(|folder| (folder.path.clone(), folder.notify.clone()));
-    let mut workers = context.engine.workers();
+    let mut workers = context.engine.for_workers().workers();
     workers.retain(|worker| name.is_empty() || worker.folders.is_empty() || worker.folders.iter().any(|folder| lies_in(name, folder)));
     Offers {
         targets: targets.map(|(name, target, _)| (name.clone(), target.kind.name())).collect(),
         inherited: above.chain([(String::new(), notifications.announcements.notify)]).collect(),
         is_partly_hidden: folders_of(name).any(|path| !rights.over_folder(path).has(Permit::See)),
         workers: workers.into_iter().map(|worker| (worker.id, worker.labels)).collect(),
-        calendars: context.engine.calendars().iter().map(|calendar| calendar.name.clone()).collect(),
+        calendars: context.engine.for_calendars().calendars().iter().map(|calendar| calendar.name.clone()).collect(),
         time_zone: context.settings.time_zone.clone(),
         ..Offers::default()
     }
@@ -49,12 +49,12 @@ pub async fn links(context: &Context, name: &str) -> (Vec<String>, Vec<String>) 
         let new: BTreeSet<String> = names.filter(|other| other != name && is_usable(other) && !jobs.contains(other)).collect();
         jobs.extend(new);
     }
-    (jobs, context.engine.locks().into_iter().map(|lock| lock.name).filter(is_usable).take(NAMES_OFFERED as usize).collect())
+    (jobs, context.engine.for_flows().locks().into_iter().map(|lock| lock.name).filter(is_usable).take(NAMES_OFFERED as usize).collect())
 }
 
 /// An error for each of the `ticked` targets that can't be added to the `old` ones.
 pub fn refused_targets(context: &Context, namer: &Namer, ticked: &[&str], old: Option<&[Box<str>]>) -> Vec<Mistake> {
-    let targets = context.engine.notifications().targets;
+    let targets = context.engine.for_notifications().notifications().targets;
     let added = ticked.iter().filter(|name| !old.unwrap_or_default().iter().any(|old| **old == ***name));
     added.filter_map(|name| namer.choose(name, &targets).err()).map(|why| Mistake::at("notify.to", why)).collect()
 }

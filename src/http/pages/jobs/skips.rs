@@ -18,7 +18,7 @@ pub fn by_calendar(next: &Next) -> Vec<Exception> {
 
 /// Has also the skips that lie far ahead, and those of a paused job, so that each can be undone.
 pub fn requested(context: &Context, job: &Job) -> Vec<Exception> {
-    let skips = context.engine.skips(job, context.now_to_show()).into_iter();
+    let skips = context.engine.for_calendars().skips(job, context.now_to_show()).into_iter();
     let skips = skips.map(|skip| (skip.at, format!("{} asked to skip this run", skip.author)));
     skips.map(|(at, cause)| Exception { at, count: 1, is_moved: false, is_requested: true, cause }).collect()
 }
@@ -29,7 +29,7 @@ pub fn intended(context: &Context, job: &Job, counted: &[(i32, Fates)]) -> BTree
     let mut found = BTreeSet::new();
     for steps in skipped.chunk_by(|one, next| next.0 - one.0 == 1) {
         let (after, to) = (start_of(steps[0].0) - 1, start_of(steps[steps.len() - 1].0 + 1) - 1);
-        let agenda = context.engine.agenda(job, Some(start_of(steps[0].0 + 1)));
+        let agenda = context.engine.for_calendars().agenda(job, Some(start_of(steps[0].0 + 1)));
         let Some(agenda) = agenda.filter(|agenda| job.spec.calendar.is_some() || !agenda.marks().is_empty()) else { break };
         let skips: Vec<JobFires> =
             agenda.walk(after, to).filter_map(|entry| if let Entry::Skipped { fires, .. } = entry { Some(fires) } else { None }).collect();

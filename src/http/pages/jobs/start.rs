@@ -44,8 +44,10 @@ pub(super) async fn job_to_start(context: &Context, id: JobId) -> Result<Job, Pr
 async fn show(visit: Visit<'_>, job: &Job, from: Option<&Run>, mistakes: &BTreeMap<String, String>) -> Answer {
     let visit = visit.about(&job.spec);
     let engine = &visit.context.engine;
-    let later_steps = match has_later_steps(&engine.job_flow(job.id), job.id) {
-        true if matches!(engine.need_flow(job.id, Permit::Start).await, Err(EngineError::Forbidden(_))) => LaterSteps::Forbidden,
+    let later_steps = match has_later_steps(&engine.for_flows().job_flow(job.id), job.id) {
+        true if matches!(engine.for_flows().need_flow(job.id, Permit::Start).await, Err(EngineError::Forbidden(_))) => {
+            LaterSteps::Forbidden
+        }
         true => LaterSteps::Allowed,
         false => LaterSteps::None,
     };
@@ -66,7 +68,7 @@ pub async fn submit(visit: Visit<'_>, job: JobId, form: &Form) -> Answer {
         return show(visit, &job, from.as_ref(), &mistakes).await;
     }
     let run = match form.text("do") {
-        "start_flow" => context.engine.trigger_flow(job.id, parameters, context.caller.requester(None)).await?.run,
+        "start_flow" => context.engine.for_flows().trigger_flow(job.id, parameters, context.caller.requester(None)).await?.run,
         _ => context.engine.trigger(job.id, parameters, context.caller.requester(None)).await?.run,
     };
     Ok(reply::redirect(&format!("/ui/runs/{}", run.id)))

@@ -91,7 +91,7 @@ pub async fn find(visit: &Visit<'_>) -> Result<Attention, Problem> {
     earlier.sort_by_key(|(_, due)| Reverse(*due));
     earlier.truncate(EARLIER_SHOWN);
     let times = Vec::from_iter(shown.iter().map(|it| (it.job.id, it.newest.times.last)).chain(earlier.iter().copied()));
-    let families = engine.families_at(&times).await?;
+    let families = engine.for_occurrences().families_at(&times).await?;
     // The entry of a root also stands for the step that has its cause.
     let causes = Vec::from_iter(shown.iter().filter_map(|it| it.occurrence(&families)?.step.as_ref()?.run_id));
     shown.retain(|it| it.occurrence(&families).is_none_or(|own| own.step.is_some() || !causes.contains(&own.run_id)));

@@ -55,7 +55,7 @@ async fn own_jobs(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let runs = visit.runs(&RunFilter { until: Some(visit.now() + 1), ..RunFilter::default() }, OWN_RUNS_SHOWN).await?;
     // A root that has succeeded must not pass for its flow. Without the database, the runs stand alone.
     let flows = BTreeMap::from_iter(runs.iter().filter_map(|run| Some((run.flow.as_ref()?.id, (run.job_id, run.scheduled_at)))));
-    let families = visit.context.engine.families_at(&Vec::from_iter(flows.into_values())).await.unwrap_or_default();
+    let families = visit.context.engine.for_occurrences().families_at(&Vec::from_iter(flows.into_values())).await.unwrap_or_default();
     let is_from_ledger = history::page(&visit.context.store, &visit.context.engine, &RunFilter::default(), None, 1).await?.is_from_ledger;
     let has_more = page.total > page.jobs.len() as u64;
     Ok(runner::own_jobs(&runner::OwnJobs { jobs: &page.jobs, has_more, newest: &runs, families: &families, is_from_ledger }, &visit.clock))
@@ -90,9 +90,9 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         concerns: &attention.concerns,
         has_more_trouble: attention.has_more,
         earlier: &attention.earlier,
-        deadlines: &engine.deadlines(None, deadlines::READ_MAX).await?,
+        deadlines: &engine.for_notifications().deadlines(None, deadlines::READ_MAX).await?,
         running: &running,
-        backfills: &Vec::from_iter(engine.backfills(None).into_iter().filter(|backfill| backfill.ended_at.is_none())),
+        backfills: &Vec::from_iter(engine.for_calendars().backfills(None).into_iter().filter(|backfill| backfill.ended_at.is_none())),
         plan: plan.as_deref(),
         usual_ms: &usual_ms,
         day: &day,
@@ -100,8 +100,8 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         unexplained: unexplained(visit.context).await,
         failed_flows: failed(&flows),
         next: &next,
-        cluster: &engine.cluster(),
-        workers: &engine.workers(),
+        cluster: &engine.for_cluster().cluster(),
+        workers: &engine.for_workers().workers(),
     };
     Ok(render(&page, has_counts, &visit.clock))
 }

@@ -26,8 +26,8 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 }
 
 async fn show(context: &Arc<Context>, headers: &HeaderMap, folder: Option<String>, status: StatusCode, wrong: Option<&str>) -> Answer {
-    context.engine.catch_up().await;
-    let (rules, tokens) = (context.engine.access_rules().await?, context.engine.tokens());
+    context.engine.for_cluster().catch_up().await;
+    let (rules, tokens) = (context.engine.for_rights().access_rules().await?, context.engine.for_rights().tokens());
     let warnings = lookup::warnings::of_grants(context, &Vec::from_iter(rules.iter().flat_map(|rule| rule.grants.clone()))).await;
     let visit = Visit::of(context, headers);
     let provider = context.providers.name();
@@ -48,7 +48,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
     let outcome = match form.text("delete") {
         "" => grant(&context, form).await,
-        name => context.engine.set_access_rule(name, None, context.caller.requester(None)).await.map_err(Problem::from),
+        name => context.engine.for_rights().set_access_rule(name, None, context.caller.requester(None)).await.map_err(Problem::from),
     };
     match outcome {
         Ok(()) => Ok(reply::redirect(&form.referer)),
@@ -71,7 +71,7 @@ async fn grant(context: &Context, form: &Form) -> Result<(), Problem> {
         _ => AccessRule { group: about, ..AccessRule::default() },
     };
     let is_same = |rule: &&AccessRule| AccessRule { name: "".into(), grants: Vec::new(), ..(*rule).clone() } == fresh;
-    let known = context.engine.access_rules().await?;
+    let known = context.engine.for_rights().access_rules().await?;
     let name = if kind == "program" { who.to_owned() } else { format!("{kind} {who}") };
     let name: String = name.chars().take(limits::TOKEN_NAME_CHARS_MAX).collect();
     let mut rule = match known.iter().find(is_same) {

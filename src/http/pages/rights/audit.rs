@@ -98,7 +98,7 @@ async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<Audit
     // Without filters, the first read is enough.
     let mut limit = SHOWN + 1;
     loop {
-        let guard::AuditPage { records, next, is_from_ledger } = context.engine.audit_page(before, limit).await?;
+        let guard::AuditPage { records, next, is_from_ledger } = context.engine.for_rights().audit_page(before, limit).await?;
         found.is_from_ledger |= is_from_ledger;
         // Clocks differ, so one record that is too old does not prove that the next ones are.
         let is_last = next.is_none() || !records.is_empty() && records.iter().all(|record| wanted.is_too_old(record));

@@ -20,7 +20,7 @@ use chrono_flow_ui::pages::hooks::{HooksPage, ask_for_new_key, ask_to_delete, li
 
 /// `GET /ui/hooks`. `edit` fills the form. `new_key` and `delete` ask first.
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let visit = Visit::of(&context, &request.headers);
     if let Some(name) = request.query.one("delete")? {
         return visit.show("hooks", "Delete the hook", &ask_to_delete(&hooks::find(&context, name)?));
@@ -42,8 +42,8 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let saved = if let Some(name) = form.get("new_key") {
         hooks::save_key(&context, name, HookKey::default()).await?
     } else {
-        let name = context.engine.hook_to_change(form.get("edit").unwrap_or(form.text("name"))).await?;
-        let old = context.engine.hook(&name);
+        let name = context.engine.for_hooks().hook_to_change(form.get("edit").unwrap_or(form.text("name"))).await?;
+        let old = context.engine.for_hooks().hook(&name);
         if old.is_some() && form.get("edit").is_none() {
             return Err(Misfit::value("name", format!("`{name}`"), "a name that no hook has yet").into());
         }
@@ -73,11 +73,11 @@ fn fields(form: &Form, old: Option<&HookInfo>) -> Result<Map<String, Value>, Mis
 }
 
 async fn show(context: &Arc<Context>, headers: &HeaderMap, edited: Option<&HookInfo>, saved: Option<&HookInfo>) -> Answer {
-    let mut all = context.engine.hooks();
+    let mut all = context.engine.for_hooks().hooks();
     hooks::complete(context, headers, &mut all).await;
     let may_create = context.caller.check(Permit::Edit).is_ok();
-    let may_change = &|name: &str| context.engine.may_set_hook(name);
-    let may_delete = &|name: &str| context.engine.may_delete_hook(name);
+    let may_change = &|name: &str| context.engine.for_hooks().may_set_hook(name);
+    let may_delete = &|name: &str| context.engine.for_hooks().may_delete_hook(name);
     let content = HooksPage { all: &all, may_create, may_change, may_delete, edited, saved };
     let visit = Visit::of(context, headers);
     visit.show("hooks", "Hooks", &page(&content, &visit.clock))

@@ -23,7 +23,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     if !context.caller.rights.over_folder(&path).has(Permit::Inspect) {
         return Err(Problem::forbidden(format!("this needs the role `viewer` on the folder `{path}`")));
     }
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     let main = page(&path, &context.engine.policies(Some(&job_in(&path))));
     Visit::of(&context, &request.headers).show("jobs", &format!("Policy of {path}"), &main)
 }

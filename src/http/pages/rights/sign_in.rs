@@ -117,10 +117,10 @@ async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str, 
     };
     // With a note, the provider has failed to send some claims.
     if note.is_none() && !identity.has_too_many_groups() {
-        context.engine.end_unfounded(&identity).await?;
+        context.engine.for_rights().end_unfounded(&identity).await?;
     }
     let notes: Vec<String> = note.into_iter().chain(identity.gaps()).collect();
-    let caller = Caller::of_identity(context.engine.grants_of(&identity).await?, identity, context.caller.address)
+    let caller = Caller::of_identity(context.engine.for_rights().grants_of(&identity).await?, identity, context.caller.address)
         .map_err(|refusal| Problem::forbidden([vec![refusal.detail], notes].concat().join(". ")))?;
     let requester = Requester { key, ..caller.requester(None) };
     tokens::begin_session(&context.of(caller), requester).await.map(Next::Session)
@@ -154,7 +154,7 @@ fn origin(request: &Request) -> &str {
 pub async fn end(context: Arc<Context>, request: Request) -> Answer {
     request.form()?;
     if let Some(id) = context.caller.token.as_deref().filter(|_| context.caller.is_session) {
-        context.engine.put_token(id, None, context.caller.requester(None)).await?;
+        context.engine.for_rights().put_token(id, None, context.caller.requester(None)).await?;
     }
     let mut response = reply::redirect("/ui/");
     for origin in ["https://", "http://"] {

@@ -22,12 +22,12 @@ const NOTHING: TokensPage =
 
 /// `GET /ui/tokens`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    context.engine.catch_up().await;
+    context.engine.for_cluster().catch_up().await;
     show(&context, &request, StatusCode::OK, &NOTHING)
 }
 
 fn show(context: &Arc<Context>, request: &Request, status: StatusCode, page: &TokensPage) -> Answer {
-    let mut tokens = context.engine.tokens();
+    let mut tokens = context.engine.for_rights().tokens();
     tokens.sort_by_key(|(_, token)| std::cmp::Reverse(token.created_at));
     let visit = Visit::of(context, &request.headers);
     let owner = Some(&context.caller.rights).filter(|_| !context.caller.may_do_all());
@@ -40,8 +40,8 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let holders = [(Holder::Token, "revoke"), (Holder::Person, "person")];
     if let Some((holder, button)) = holders.into_iter().find(|(_, button)| !form.text(button).is_empty()) {
         let key = form.text(button);
-        context.engine.catch_up().await;
-        let offered = token::made_through(key, &context.engine.tokens());
+        context.engine.for_cluster().catch_up().await;
+        let offered = token::made_through(key, &context.engine.for_rights().tokens());
         if !offered.is_empty() && form.text("cascade").is_empty() {
             return show(&context, &request, StatusCode::OK, &TokensPage { revoking: (button, key), offered: &offered, ..NOTHING });
         }
@@ -59,7 +59,7 @@ async fn make(context: &Context, form: &Form) -> Result<tokens::Named, Problem> 
     let days = form.text("days");
     let wrong = |_| Misfit::value("days", format!("`{days}`"), "a number of days");
     let days: Option<u16> = (!days.is_empty()).then(|| days.parse().map_err(wrong)).transpose()?;
-    let now = context.engine.checked_now().await?;
+    let now = context.engine.for_cluster().checked_now().await?;
     let expires_at = days.map(|days| now + i64::from(days) * DAY_MS);
     tokens::make_named(context, form.text("name"), vec![grants::of_form(form)?], expires_at).await
 }

@@ -7,9 +7,10 @@ use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Permit, Run, RunId, Step, UnixMs, Values, Warning};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::FlowGuard;
 
-impl EngineGuard {
+impl FlowGuard<'_> {
     /// None if the run belongs to no flow.
     pub async fn flow(&self, run: RunId) -> Outcome<Option<Flow>> {
         let mut flow = self.whole_flow(run).await?;
@@ -161,7 +162,11 @@ impl EngineGuard {
 
     /// Another controller may have just changed an edge.
     pub(super) async fn need_current(&self) -> Outcome<()> {
-        self.catch_up().await.then_some(()).ok_or_else(|| EngineError::NoLeader("can't check the rights on other steps now".into()))
+        self.for_cluster()
+            .catch_up()
+            .await
+            .then_some(())
+            .ok_or_else(|| EngineError::NoLeader("can't check the rights on other steps now".into()))
     }
 
     pub(super) fn hides(&self, job: Option<JobId>) -> bool {

@@ -2,12 +2,13 @@
 //!
 //! Rights are checked by name, before the ledger looks the name up. So a refusal does not tell whether a job or a lock exists.
 
-use crate::auth::guard::checks::{EngineGuard, Outcome};
+use crate::auth::guard::checks::Outcome;
+use crate::auth::guard::topics::FlowGuard;
 use chrono_flow_interface::{Changed, JobChange, Relation};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{Job, JobSpec, Permit};
 
-impl EngineGuard {
+impl FlowGuard<'_> {
     /// Returns the result of a change that must not be written: it changes no field, but would bind a deleted link without the right.
     /// So a job that is paused already can be paused again.
     pub(in crate::auth::guard) async fn need_ties(&self, change: &mut JobChange) -> Outcome<Option<Changed>> {

@@ -2,7 +2,8 @@
 
 use futures::StreamExt;
 
-use crate::auth::guard::checks::{EngineGuard, Outcome};
+use crate::auth::guard::checks::Outcome;
+use crate::auth::guard::topics::JobChangeGuard;
 use chrono_flow_interface::{Changed, EngineError, JobChange};
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::namer::Namer;
@@ -36,10 +37,10 @@ impl AllowedChange {
     }
 }
 
-impl EngineGuard {
+impl JobChangeGuard<'_> {
     pub async fn allow(&self, change: JobChange) -> Outcome<AllowedChange> {
         let mut change = self.need_roles(self.respelled(change).await?).await?;
-        let unchanged = self.need_ties(&mut change).await?;
+        let unchanged = self.for_flows().need_ties(&mut change).await?;
         Ok(AllowedChange { change, unchanged })
     }
 
@@ -94,7 +95,7 @@ impl EngineGuard {
     async fn need_same_policies(&self, old: &str, new: &str) -> Outcome<()> {
         if folders_of(old).all(|folder| lies_in(new, folder)) {
             return Ok(());
-        } else if !self.catch_up().await {
+        } else if !self.for_cluster().catch_up().await {
             return Err(EngineError::NoLeader("this controller can't tell which policies the job has".into()));
         }
         match self.engine.get()?.policies(Some(old)).iter().find(|it| !it.covers(new)) {
@@ -109,9 +110,9 @@ impl EngineGuard {
             self.need_same_policies(&old.name, &spec.name).await?;
         }
         if let Some(calendar) = spec.calendar.as_deref().filter(|_| old.is_none_or(|old| old.calendar != spec.calendar)) {
-            self.need_calendar(calendar)?;
+            self.for_calendars().need_calendar(calendar)?;
         }
-        self.need_targets(Namer::Job(spec.name.clone()), &spec.notify, old.map(|old| &old.notify)).await
+        self.for_notifications().need_targets(Namer::Job(spec.name.clone()), &spec.notify, old.map(|old| &old.notify)).await
     }
 
     fn need_name(&self, name: &str) -> Outcome<()> {

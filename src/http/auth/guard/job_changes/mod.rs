@@ -8,11 +8,12 @@ use chrono_flow_interface::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::codes::errors::Disclosure;
 use chrono_flow_model::{Job, JobId, JobSpec, Permit, Warning};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::JobChangeGuard;
 
 pub use allowed::AllowedChange;
 
-impl EngineGuard {
+impl JobChangeGuard<'_> {
     pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
         self.change_or_force(change, false, requester).await
     }
@@ -53,7 +54,10 @@ impl EngineGuard {
         let mut created = self.engine.get()?.create_all(allowed).await.into_iter();
         // A job may have been deleted in the meantime.
         let mut next_id = || created.next().transpose()?.and_then(|changed| changed.job).map(|job| job.id).ok_or(EngineError::NoSuchJob);
-        Ok(checked.into_iter().map(|checked| checked.and_then(|()| next_id()).map_err(|error| self.show_error(error))).collect())
+        Ok(checked
+            .into_iter()
+            .map(|checked| checked.and_then(|()| next_id()).map_err(|error| self.for_flows().show_error(error)))
+            .collect())
     }
 
     /// Refuses a version of the job that its timers could not run with.
@@ -102,8 +106,8 @@ impl EngineGuard {
 
     /// The refusal of an edit can count the timers of an earlier step, and show the rule of a later one.
     fn show_refusal(&self, error: EngineError, edited: Option<JobId>) -> EngineError {
-        let has_hidden_steps = || edited.is_some_and(|job| self.has_hidden_steps(job));
-        match self.show_error(error) {
+        let has_hidden_steps = || edited.is_some_and(|job| self.for_flows().has_hidden_steps(job));
+        match self.for_flows().show_error(error) {
             EngineError::Flow(mut error) if error.disclosure() == Disclosure::NoTimerDetails && has_hidden_steps() => {
                 error.cause = "the parameters of timers or deliveries in this flow would be invalid".into();
                 EngineError::Flow(error)

@@ -8,9 +8,10 @@ use chrono_flow_interface::{EngineError, OccurrencePage, OccurrenceQuery};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{JobHealth, JobId, Occurrence, RunId, UnixMs};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::OccurrenceGuard;
 
-impl EngineGuard {
+impl OccurrenceGuard<'_> {
     pub async fn occurrences(&self, query: OccurrenceQuery) -> Outcome<OccurrencePage> {
         // The cursor would tell of its runs.
         if query.job.is_some_and(|job| !self.sees(job)) {
@@ -56,7 +57,7 @@ impl EngineGuard {
         occurrences.retain(|occurrence| self.sees(occurrence.job_id));
         for occurrence in &mut occurrences {
             occurrence.steps.retain(|step| self.sees(step.job_id));
-            if occurrence.step.as_ref().is_some_and(|step| self.hides(step.job_id)) {
+            if occurrence.step.as_ref().is_some_and(|step| self.for_flows().hides(step.job_id)) {
                 occurrence.hide_step();
             }
         }

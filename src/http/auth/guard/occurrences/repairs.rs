@@ -1,6 +1,7 @@
 //! A repeat or a mark needs the role `operator` on the job of its run, and on all steps that it selects.
 
-use crate::auth::guard::checks::{EngineGuard, Outcome};
+use crate::auth::guard::checks::Outcome;
+use crate::auth::guard::topics::OccurrenceGuard;
 use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
 use chrono_flow_interface::{EngineError, FlowError, RepairPlan, Requester};
 use chrono_flow_model::codes::errors::Disclosure;
@@ -18,7 +19,7 @@ struct AllowedRepair {
     own: Occurrence,
 }
 
-impl EngineGuard {
+impl OccurrenceGuard<'_> {
     /// If the caller may not see the root, the answer has the occurrence of the run's own job.
     pub async fn repair(&self, run: RunId, request: RepairRequest, requester: Requester) -> Outcome<Repaired> {
         if let RepairRequest::MarkDone { reason, values, .. } = &request {
@@ -32,7 +33,7 @@ impl EngineGuard {
 
         let AllowedRepair { plan, own: before } = self.allow_repair(run, request, &requester).await?;
         let Repaired { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by } =
-            engine.repair(plan, requester).await.map_err(|error| self.show_error(error))?;
+            engine.repair(plan, requester).await.map_err(|error| self.for_flows().show_error(error))?;
         let occurrence = match self.show_occurrences(vec![occurrence]).pop() {
             Some(root) => root,
             // The repair has begun, so a failure to read it must not look like a refusal.
@@ -52,25 +53,25 @@ impl EngineGuard {
     async fn allow_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<AllowedRepair> {
         let own = self.occurrence_to_repair(run, &request).await?;
         let mut plan = self.engine.get()?.plan_repair(run, request, requester).await.map_err(|error| self.show_objection(error))?;
-        self.need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
-        plan.stale.retain(|name| self.sees_name(name));
-        plan.undone_by.retain(|name| self.sees_name(name));
+        self.for_flows().need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
+        plan.stale.retain(|name| self.for_flows().sees_name(name));
+        plan.undone_by.retain(|name| self.for_flows().sees_name(name));
         Ok(AllowedRepair { plan, own })
     }
 
     pub async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Outcome<RepeatedTimers> {
-        self.need_flow(job, Permit::Operate).await?;
+        self.for_flows().need_flow(job, Permit::Operate).await?;
         self.engine.get()?.repeat_timers(job, asked, requester).await
     }
 
     pub async fn dismiss_timers(&self, job: JobId, requester: Requester) -> Outcome<()> {
-        self.need_flow(job, Permit::Operate).await?;
+        self.for_flows().need_flow(job, Permit::Operate).await?;
         self.engine.get()?.dismiss_timers(job, requester).await
     }
 
     /// Checks the rights that need no plan, because its objections tell of the steps. Returns the occurrence of the run's job.
     async fn occurrence_to_repair(&self, run: RunId, request: &RepairRequest) -> Outcome<Occurrence> {
-        self.need_current().await?;
+        self.for_flows().need_current().await?;
         let job = self.run_seen(run).await?.job_id;
         self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
         let steps = match request {
@@ -80,14 +81,14 @@ impl EngineGuard {
         steps.iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;
         // The check of the values would confirm a guess of a later step's parameter.
         if matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty()) {
-            self.need_flow(job, Permit::Operate).await?;
+            self.for_flows().need_flow(job, Permit::Operate).await?;
         }
         self.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job).ok_or(EngineError::NoSuchRun)
     }
 
     /// Objections about values name a parameter of their step.
     fn show_objection(&self, error: EngineError) -> EngineError {
-        match self.show_error(error) {
+        match self.for_flows().show_error(error) {
             EngineError::Flow(error) if error.has_hidden && error.disclosure() == Disclosure::NothingInRepair => {
                 self.lacks(Permit::Operate, SELECTED)
             }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use crate::auth::guard::checks::EngineGuard;
+use crate::auth::guard::topics::RightsGuard;
 use chrono_flow_model::settings::{CALENDAR, HOOK, HOOK_KEY, LOCK, POLICY, SECRET, TARGET, Users};
 use chrono_flow_model::{AuditObject, AuditRecord, Permit};
 use chrono_flow_store::{Result, StoreError};
@@ -22,7 +22,7 @@ pub struct AuditPage {
     pub is_from_ledger: bool,
 }
 
-impl EngineGuard {
+impl RightsGuard<'_> {
     pub async fn audit_page(&self, before: Option<(u64, u64)>, limit: usize) -> Result<AuditPage> {
         if self.caller.may_do_all() {
             return self.whole_audit(before, limit).await;
@@ -95,7 +95,7 @@ impl EngineGuard {
                 label.split_once(", for ").map(|(label, _)| AuditObject::Run { job, label, run })
             }
             Some(AuditObject::Flow { flow, label }) => {
-                let is_hidden = label.split(", from ").any(|step| !self.sees_name(step));
+                let is_hidden = label.split(", from ").any(|step| !self.for_flows().sees_name(step));
                 label.split_once(", from ").filter(|_| is_hidden).map(|(label, _)| AuditObject::Flow { flow, label })
             }
             _ => None,

@@ -2,14 +2,15 @@
 //!
 //! The owner of a job also sees and deletes the hooks of other folders that start it.
 
-use crate::auth::guard::checks::{EngineGuard, Outcome};
+use crate::auth::guard::checks::Outcome;
+use crate::auth::guard::topics::HookGuard;
 use chrono_flow_interface::{EngineApi, FlowError, Requester};
 use chrono_flow_model::hooks::{Call, CallResult, Hook, HookAnswer, HookInfo, Refused};
 use chrono_flow_model::settings::{HOOK, HOOK_KEY};
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{ErrorCode, Job, JobId, Permit};
 
-impl EngineGuard {
+impl HookGuard<'_> {
     /// Without `url` and `calls`, like all reads here.
     pub fn hooks(&self) -> Vec<HookInfo> {
         self.engine.read(|engine| engine.hook_names(None)).iter().filter_map(|name| self.hook(name)).collect()
@@ -37,7 +38,7 @@ impl EngineGuard {
         for hook in hooks {
             hook.calls = calls.remove(&hook.name).unwrap_or_default();
             // These reasons can show the parameters of each step in the folder of the hook.
-            if !self.inspects_hook(&hook.name) && hook.job_id.is_none_or(|job| self.has_hidden_steps(job)) {
+            if !self.inspects_hook(&hook.name) && hook.job_id.is_none_or(|job| self.for_flows().has_hidden_steps(job)) {
                 for calls in hook.calls.iter_mut().filter(|it| matches!(it.result, CallResult::Invalid | CallResult::Broken)) {
                     calls.last_reason = Some("the reason needs a role on the hook, or on all steps".into());
                 }
@@ -47,14 +48,14 @@ impl EngineGuard {
 
     /// The stored spelling of a name. The ledger is current afterwards, so a hook that it lacks is new.
     pub async fn hook_to_change(&self, typed: &str) -> Outcome<String> {
-        self.need_current().await?;
+        self.for_flows().need_current().await?;
         let name = self.hook_meant(typed);
         self.to_change(HOOK, &name).map(|_| name)
     }
 
     /// Like `hook_to_change`.
     pub async fn hook_to_delete(&self, typed: &str) -> Outcome<String> {
-        self.need_current().await?;
+        self.for_flows().need_current().await?;
         let name = self.hook_meant(typed);
         self.to_delete_hook(&name).map(|_| name)
     }
@@ -114,7 +115,7 @@ impl EngineGuard {
             FlowError::new(ErrorCode::InvalidValue, format!("there is no job `{name}`"), "Give the hook a job by its whole name").at("job")
         };
         let job = self.job_named(&name).ok_or_else(absent)?;
-        self.need_flow(job.id, Permit::Start).await.map(|()| job)
+        self.for_flows().need_flow(job.id, Permit::Start).await.map(|()| job)
     }
 
     fn to_delete_hook(&self, name: &str) -> Outcome<&dyn EngineApi> {
@@ -122,7 +123,7 @@ impl EngineGuard {
     }
 
     fn hook_info(&self, name: &str) -> Option<HookInfo> {
-        self.engine.read(|engine| engine.hook(name, &|job| self.sees_name(job)))
+        self.engine.read(|engine| engine.hook(name, &|job| self.for_flows().sees_name(job)))
     }
 
     fn sees_hook(&self, name: &str) -> bool {

@@ -13,11 +13,12 @@ use chrono_flow_model::rights::identity::granted;
 use chrono_flow_model::settings::{ACCESS, TOKEN};
 use chrono_flow_model::{AccessRule, Grant, Identity, Permit, Role, Sponsor, Token};
 
-use super::checks::{EngineGuard, Outcome};
+use super::checks::Outcome;
+use super::topics::RightsGuard;
 
 pub use audit::AuditPage;
 
-impl EngineGuard {
+impl RightsGuard<'_> {
     /// Needs no right, because a token is looked up before its caller is known. It has only a hash of its secret.
     pub async fn token(&self, id: &str) -> Outcome<Option<Token>> {
         self.engine.get()?.token(id).await

@@ -28,7 +28,7 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
     // All is read first, so that no error hides a repair that has begun.
     let mut columns = Vec::new();
     for (run, selected) in selection(form)? {
-        let found = context.engine.occurrences_with(run).await?.into_iter().find(|it| it.job_id == root.id);
+        let found = context.engine.for_occurrences().occurrences_with(run).await?.into_iter().find(|it| it.job_id == root.id);
         columns.push((run, found.ok_or_else(Problem::no_such_run)?, selected));
     }
     columns.sort_by_key(|(_, it, _)| it.due_at);
@@ -59,11 +59,11 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
     }
     let page = CellsPage {
         root: &root,
-        flow: &context.engine.job_flow(root.id),
+        flow: &context.engine.for_flows().job_flow(root.id),
         action,
         days,
         is_answer: form.get("sure").is_some(),
-        takes_values: context.engine.later_steps(root.id).iter().any(|step| !step.spec.parameters.is_empty()),
+        takes_values: context.engine.for_flows().later_steps(root.id).iter().any(|step| !step.spec.parameters.is_empty()),
         reason: form.text("reason"),
         back: &back,
     };
@@ -114,7 +114,7 @@ fn request(action: Action, steps: &[StepResult], reason: &str, typed: &str) -> R
 
 async fn advance(context: &Context, run: RunId, request: RepairRequest, form: &Form) -> Result<Stage, Problem> {
     let requester = context.caller.requester(None);
-    let planned = context.engine.preview_repair(run, request.clone(), &requester).await?;
+    let planned = context.engine.for_occurrences().preview_repair(run, request.clone(), &requester).await?;
     let RepairPlan { root, selected, stale, paused, reused, defaulted, old_defaults, undone_by, .. } = planned;
     // The end of the occurrence changes with each repair, so a form that is sent again repeats nothing.
     let key = hash(&format!("{:?}", (root.run_id, root.finished_at, &selected, &paused)));
@@ -122,6 +122,6 @@ async fn advance(context: &Context, run: RunId, request: RepairRequest, form: &F
     if !form.all("seen").any(|seen| seen == plan.key) {
         return Ok(Stage::Planned(plan));
     }
-    context.engine.repair(run, request, requester).await?;
+    context.engine.for_occurrences().repair(run, request, requester).await?;
     Ok(Stage::Begun(plan))
 }

@@ -18,12 +18,13 @@ use chrono_flow_ui::pages::repair::{RepairPage, choice, mark_done, repeat, versi
 
 /// `GET /ui/runs/{run}/repair`
 pub async fn choose(context: Arc<Context>, request: Request) -> Answer {
-    let first = context.engine.occurrences_with(request.run_id()?).await?.into_iter().next().ok_or_else(Problem::no_such_run)?;
+    let first =
+        context.engine.for_occurrences().occurrences_with(request.run_id()?).await?.into_iter().next().ok_or_else(Problem::no_such_run)?;
     if let Some(from) = first.first_due_at {
         let until = first.due_at.plus_secs(1);
         return Ok(reply::redirect(&format!("/ui/jobs/{}/backfill?from={from}&until={until}&only=missing", first.job_id)));
     }
-    let flow = if first.flow_id.is_some() { context.engine.flow(first.run_id).await? } else { None };
+    let flow = if first.flow_id.is_some() { context.engine.for_flows().flow(first.run_id).await? } else { None };
     ask(&context, request, "Repair", |page, clock| choice(page, flow.as_ref(), clock)).await
 }
 
@@ -43,9 +44,9 @@ async fn ask(context: &Arc<Context>, request: Request, title: &str, form: impl F
     if !context.caller.rights.over_job(&job.spec.name).has(Permit::Operate) {
         return Err(Problem::forbidden(format!("this needs the role `operator` on the job `{}`", job.spec.name)));
     }
-    let occurrences = context.engine.occurrences_with(run.id).await?;
+    let occurrences = context.engine.for_occurrences().occurrences_with(run.id).await?;
     let is_alone = occurrences.iter().any(|it| it.is_manual) && run.flow.as_ref().is_none_or(|place| place.steps == 1);
-    let flow = if is_alone { JobFlow::default() } else { context.engine.job_flow(job.id) };
+    let flow = if is_alone { JobFlow::default() } else { context.engine.for_flows().job_flow(job.id) };
     let visit = Visit::of(context, &request.headers).about(&job.spec);
     visit.show("runs", title, &form(&RepairPage { run: &run, occurrences: &occurrences, flow: &flow }, &visit.clock))
 }
@@ -63,15 +64,15 @@ pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
         _ => RepairRequest::Repeat,
     };
     if let Some(seen) = form.get("seen")
-        && context.engine.occurrences_with(id).await?.first().is_some_and(|now| version(now) != seen)
+        && context.engine.for_occurrences().occurrences_with(id).await?.first().is_some_and(|now| version(now) != seen)
     {
         let cause = "the result has changed since you opened the page, perhaps by a repair. Nothing was started. Reload the page";
         return Err(Problem::new(ErrorCode::RepairedMeanwhile, cause));
     }
     let is_whole = request == RepairRequest::Repeat;
-    let root = context.engine.repair(id, request, context.caller.requester(None)).await?.occurrence;
+    let root = context.engine.for_occurrences().repair(id, request, context.caller.requester(None)).await?.occurrence;
     // The repair has begun, so a failure to read it must not look like a refusal.
-    let steps = if is_whole { Vec::new() } else { context.engine.occurrences_with(id).await.unwrap_or_default() };
+    let steps = if is_whole { Vec::new() } else { context.engine.for_occurrences().occurrences_with(id).await.unwrap_or_default() };
     Ok(reply::redirect(&format!("/ui/runs/{}", steps.iter().find(|it| it.job_id == job).unwrap_or(&root).run_id)))
 }
 

@@ -25,8 +25,8 @@ pub fn list(visit: &Visit, job: JobId, query: &Query) -> Result<TimerList, Probl
     let engine = &visit.context.engine;
     let key = query.one("key")?.unwrap_or_default().trim();
     let (timers, next) = match key {
-        "" => engine.timers(job, read_cursor(query)?, TIMERS_SHOWN, visit.now()),
-        key => (Vec::from_iter(engine.timer(job, key, visit.now())), None),
+        "" => engine.for_timers().timers(job, read_cursor(query)?, TIMERS_SHOWN, visit.now()),
+        key => (Vec::from_iter(engine.for_timers().timer(job, key, visit.now())), None),
     };
     Ok(TimerList { timers, key: key.to_owned(), next: next.map(cursor), reader: visit.context.caller.name.to_string() })
 }

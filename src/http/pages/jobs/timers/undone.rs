@@ -25,10 +25,10 @@ pub async fn repeat(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     }
     let context = visit.context;
     let until = Instant::now() + REPEATING_MAX;
-    let mut total = context.engine.repeat_timers(job, RepeatTimers::default(), context.caller.requester(None)).await?;
+    let mut total = context.engine.for_occurrences().repeat_timers(job, RepeatTimers::default(), context.caller.requester(None)).await?;
     while total.next.is_some() && Instant::now() < until {
         let request = RepeatTimers { cursor: total.next, ..RepeatTimers::default() };
-        let more = context.engine.repeat_timers(job, request, context.caller.requester(None)).await?;
+        let more = context.engine.for_occurrences().repeat_timers(job, request, context.caller.requester(None)).await?;
         total.repeated += more.repeated;
         total.refused.extend(more.refused);
         total.next = more.next;
@@ -49,7 +49,7 @@ pub async fn dismiss(visit: &Visit<'_>, job: JobId, form: &Form) -> Answer {
     if form.get("sure").is_none() {
         return ask(visit, job, form, "Dismiss", "Their alarm ends, and their work stays undone.");
     }
-    visit.context.engine.dismiss_timers(job, visit.context.caller.requester(None)).await?;
+    visit.context.engine.for_occurrences().dismiss_timers(job, visit.context.caller.requester(None)).await?;
     Ok(reply::redirect(&format!("/ui/jobs/{job}")))
 }
 
