@@ -60,8 +60,8 @@ pub struct FlowError {
 
 impl FlowError {
     #[doc(hidden)]
-    pub fn new(code: impl Into<&'static str>, cause: impl Into<String>, advice: &'static str) -> FlowError {
-        FlowError { code: code.into(), cause: cause.into(), advice, ..FlowError::default() }
+    pub fn new(code: ErrorCode, cause: impl Into<String>, advice: &'static str) -> FlowError {
+        FlowError { code: code.name(), cause: cause.into(), advice, ..FlowError::default() }
     }
 
     #[doc(hidden)]

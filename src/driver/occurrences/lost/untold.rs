@@ -7,9 +7,8 @@ use chrono_flow_engine::notify_queue::GIVE_UP_MS;
 use chrono_flow_interface::EngineError;
 use chrono_flow_ledger::{Ledger, LostWork};
 use chrono_flow_model::occurrences::history::Family;
-use chrono_flow_model::runs::response::FINAL_NOTE;
 use chrono_flow_model::settings::UNTOLD_SINCE;
-use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{ErrorDetail, JobId, Occurrence, OccurrenceResult, Reason, Run, RunState, UnixMs};
 
 use super::row::{own_run, row_to_tell};
 
@@ -80,7 +79,7 @@ fn has_lost_its_retry(ledger: &Ledger, family: &Family, run: &Run) -> bool {
     }
     let attempts_max = ledger.job(run.job_id).map_or(0, |job| job.spec.retry.max_attempts);
     // A status in `http.final_status` ends the attempts early.
-    let is_final = run.error.as_ref().is_some_and(|error| error.ends_with(FINAL_NOTE));
+    let is_final = ErrorDetail::parse(run.error.as_deref()).is_final;
     let expects_retry = run.attempt < attempts_max && !is_final;
     expects_retry && !family.runs.iter().any(|other| other.retry_of == Some(run.id))
 }

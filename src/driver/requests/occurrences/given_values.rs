@@ -8,7 +8,7 @@ use crate::state::shared::EngineState;
 use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::{Ledger, Repair};
 use chrono_flow_model::runs::timer::KEY_ENTRY;
-use chrono_flow_model::{JobId, JobSpec, Revision, Run};
+use chrono_flow_model::{ErrorCode, JobId, JobSpec, Revision, Run};
 
 /// A resume works without the database. It waits this long for what the history knows.
 pub const HISTORY_WAIT: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub async fn check(inner: &EngineState, ledger: &Ledger, repair: &Repair, runs: 
         if let Some((name, _)) = dropped {
             let cause = format!("this work was given a value for the parameter `{name}`, which the job no longer declares");
             let advice = "Declare it again, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE";
-            return Err(FlowError::new("value_refused", cause, advice).about(vec![job.spec.name.into()]).into());
+            return Err(FlowError::new(ErrorCode::ValueRefused, cause, advice).about(vec![job.spec.name.into()]).into());
         }
     }
     Ok(())

@@ -5,6 +5,7 @@ use crate::requests::flows::refusals::{Subject, refusal};
 use chrono_flow_engine::query::occurrences::repair::Objection;
 use chrono_flow_interface::FlowError;
 use chrono_flow_ledger::Unfit;
+use chrono_flow_model::ErrorCode;
 
 /// `field` is the one that names a step.
 pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
@@ -12,97 +13,103 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
     match objection {
         Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
         Objection::SeveralTimes(count) => FlowError::new(
-            "several_times",
+            ErrorCode::SeveralTimes,
             format!("this run stands for {count} skipped times"),
             "A backfill runs them: chrono-flow job backfill JOB",
         ),
         Objection::JobDeleted => FlowError::new(
-            "job_deleted",
+            ErrorCode::JobDeleted,
             "the job of this work, or its root, was deleted",
             "Without a step, repeat the whole flow. A root needs a new job, and a backfill of the time",
         ),
         Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
-            "history_unknown",
+            ErrorCode::HistoryUnknown,
             "the history lacks the runs of some steps for this time",
             "They may have run. Only if their work is missing, repeat or backfill the whole flow",
         ),
         Objection::StepsMayHaveRun => FlowError::new(
-            "history_unknown",
+            ErrorCode::HistoryUnknown,
             "a mark would start the later steps, and they may have run already",
             "If their work is missing, repeat the whole flow. Otherwise mark the last step first, or all steps together in the grid of the \
              job's page, or wait for the next success. A timer needs `timer dismiss` instead",
         ),
         Objection::FlowUnknown => FlowError::new(
-            "history_unknown",
+            ErrorCode::HistoryUnknown,
             "the history does not say whether this manual run had later steps",
             "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
         ),
         Objection::ValuesUnknown => FlowError::new(
-            "values_gone",
+            ErrorCode::ValuesGone,
             "the history does not say which parameters this manual run was given",
             "Start a new run with the right values: chrono-flow job run JOB -p NAME=VALUE",
         ),
         Objection::ValueGone { step, parameter } => FlowError::new(
-            "values_gone",
+            ErrorCode::ValuesGone,
             format!("earlier steps may have written a value for `{parameter}`, which is no longer kept, and this step has that parameter"),
             REPEAT_ALL,
         )
         .about(vec![step]),
         Objection::ValueForeign { step, parameter } => FlowError::new(
-            "value_refused",
+            ErrorCode::ValueRefused,
             format!("steps of another folder could write `{parameter}`, which this step did not get before it left them"),
             REPEAT_ALL,
         )
         .about(vec![step]),
         Objection::MessageGone(target) => FlowError::new(
-            "values_gone",
+            ErrorCode::ValuesGone,
             format!("the target `{target}` starts this job, and the variables of its message are not kept"),
             "To run it without a message: chrono-flow run again RUN",
         ),
         Objection::ValueMissing { step, parameter } => {
             let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";
-            FlowError::new("value_missing", format!("a later step needs a value for `{parameter}`"), advice).at("values").about(vec![step])
+            FlowError::new(ErrorCode::ValueMissing, format!("a later step needs a value for `{parameter}`"), advice)
+                .at("values")
+                .about(vec![step])
         }
         Objection::ValueRefused { step, refusal } => {
-            FlowError::new("invalid_value", format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
+            FlowError::new(ErrorCode::InvalidValue, format!("{refusal}. That is the rule of a later step"), "Nothing was marked")
                 .at(format!("values.{}", refusal.name))
                 .about(vec![step])
         }
         Objection::ValueOutdated { step, refusal } => FlowError::new(
-            "value_refused",
+            ErrorCode::ValueRefused,
             format!("{refusal}. That is today's rule of the job"),
             "Change the rule, or start a new run with other values: chrono-flow job run JOB -p NAME=VALUE",
         )
         .about(vec![step]),
         Objection::ValueUnused(name) => FlowError::new(
-            "invalid_value",
+            ErrorCode::InvalidValue,
             format!("no later step that is still to run has the parameter `{name}`"),
             "Check the name, or leave it out",
         )
         .at("values"),
         Objection::DoneAlready(left) if left.is_empty() => {
-            FlowError::new("done_already", "this work is done, or was not needed", "There is nothing to mark")
+            FlowError::new(ErrorCode::DoneAlready, "this work is done, or was not needed", "There is nothing to mark")
         }
         Objection::DoneAlready(left) => FlowError::new(
-            "done_already",
+            ErrorCode::DoneAlready,
             "this step has no work left, but others have",
             "Mark the run of such a step: chrono-flow flow show RUN",
         )
         .about(left),
-        Objection::NoRest => FlowError::new("done_already", "this work is done, or was not needed", "Only a whole repeat runs it again"),
-        Objection::IsPart => {
-            FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
+        Objection::NoRest => {
+            FlowError::new(ErrorCode::DoneAlready, "this work is done, or was not needed", "Only a whole repeat runs it again")
         }
+        Objection::IsPart => FlowError::new(
+            ErrorCode::IsPart,
+            "this run is one part of a fan-out",
+            "Mark the run of the whole fan-out: chrono-flow flow show RUN",
+        ),
         Objection::Drained { step, worker } => FlowError::new(
-            "worker_drained",
+            ErrorCode::WorkerDrained,
             format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
             "Undo the drain, or mark the step as done",
         )
         .about(vec![step]),
         Objection::MayStillRun(worker) => {
             let cause = format!("the command may still be running on {worker}, which does not respond");
-            FlowError::new("may_still_run", cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")
+            FlowError::new(ErrorCode::MayStillRun, cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::state::shared::EngineState;
 use chrono_flow_interface::{EngineError, FlowError, Requester};
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction};
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{Flow, JobId, Occurrence, OccurrenceResult, RunState, TimerName, UnixMs};
+use chrono_flow_model::{ErrorCode, Flow, JobId, Occurrence, OccurrenceResult, RunState, TimerName, UnixMs};
 
 use super::given_values::{self, HISTORY_WAIT};
 use super::overtaken;
@@ -91,12 +91,12 @@ fn check_not_replaced(flow: &Flow, root: &Occurrence) -> Result<(), EngineError>
     // This flow has succeeded, and its repeat has failed. The user sees a failure, and must learn which run has it.
     if root.result.is_undone() && flow.state == RunState::Succeeded {
         let cause = format!("this flow has succeeded, but a later repair of its time has not: run {}", root.run_id);
-        return Err(FlowError::new("not_resumable", cause, "Resume that run").into());
+        return Err(FlowError::new(ErrorCode::NotResumable, cause, "Resume that run").into());
     }
     // The payments of Monday have failed, and a backfill has made them since. A resume would pay twice.
     if root.result == OccurrenceResult::Done {
         let cause = format!("a later repair has done the work for this time, in run {}", root.run_id);
-        return Err(FlowError::new("not_resumable", cause, "To do it once more: chrono-flow run repeat RUN").into());
+        return Err(FlowError::new(ErrorCode::NotResumable, cause, "To do it once more: chrono-flow run repeat RUN").into());
     }
     Ok(())
 }

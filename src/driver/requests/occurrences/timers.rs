@@ -14,7 +14,7 @@ use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Repair, Request};
 use chrono_flow_model::occurrences::history::{Family, parts_of};
 use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::occurrences::repair::{RefusedRepeat, RepeatTimers, RepeatedTimers};
-use chrono_flow_model::{AuditObject, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
+use chrono_flow_model::{AuditObject, ErrorCode, JobId, Occurrence, OccurrenceResult, RepairRequest, RunState, TimerName, UnixMs};
 use chrono_flow_store::is_unsuccessful;
 
 use super::given_values;
@@ -53,9 +53,10 @@ impl Cursor {
     /// None if nothing is selected.
     fn of(asked: RepeatTimers, oldest: Option<UnixMs>, now: UnixMs) -> Result<Option<Cursor>, EngineError> {
         if asked.since.zip(asked.until).is_some_and(|(since, until)| since >= until) {
-            return Err(FlowError::new("invalid_value", "`until` is not after `since`", "Check both times").at("until").into());
+            return Err(FlowError::new(ErrorCode::InvalidValue, "`until` is not after `since`", "Check both times").at("until").into());
         }
-        let invalid = || FlowError::new("invalid_value", "the cursor is not valid", "Use `next` of the previous response").at("cursor");
+        let invalid =
+            || FlowError::new(ErrorCode::InvalidValue, "the cursor is not valid", "Use `next` of the previous response").at("cursor");
         match asked.cursor {
             Some(text) => Cursor::read(&text).map(Some).ok_or_else(|| invalid().into()),
             None => Ok(asked.since.or(oldest).map(|since| Cursor {
@@ -94,12 +95,12 @@ pub(super) async fn repeat(
         for family in families {
             let Some(own) = family.of(job) else { continue };
             if family.occurrences.first() != Some(own) {
-                planned.push((own, Err(FlowError::new("is_step", IS_STEP, "").into())));
+                planned.push((own, Err(FlowError::new(ErrorCode::IsStep, IS_STEP, "").into())));
             } else if (own.may_be_done() || has_lost_work(family)) && !takes_unknown {
-                planned.push((own, Err(FlowError::new("history_unknown", MAY_HAVE_RUN, "").into())));
+                planned.push((own, Err(FlowError::new(ErrorCode::HistoryUnknown, MAY_HAVE_RUN, "").into())));
             } else if !takes_unknown && let Some(later) = redone.find(&mut reader, &family.occurrences).await? {
                 let cause = format!("{} If not, add --unknown", redone_warning(later.run));
-                planned.push((own, Err(FlowError::new("history_unknown", cause, "").into())));
+                planned.push((own, Err(FlowError::new(ErrorCode::HistoryUnknown, cause, "").into())));
             } else {
                 planned.push((own, plan(&reader, family, own, now, requester, &mut answer.old_defaults).await));
             }
@@ -206,7 +207,7 @@ async fn plan(
     // The rights of the caller were checked for today's flow. An objection about another step could show its rule.
     let today = names(ledger, ledger.later_steps(root.job_id).into_iter().chain([root.job_id]));
     let are_of_today = |steps: &[String]| steps.iter().all(|step| today.contains(step));
-    let step_left = || FlowError::new("no_such_step", "one of its steps has left the flow. Repeat its run alone", "");
+    let step_left = || FlowError::new(ErrorCode::NoSuchStep, "one of its steps has left the flow. Repeat its run alone", "");
     let plan = plan.map_err(|objection| in_words(reader, objection, "from"));
     let plan = plan.map_err(|error| if are_of_today(&error.jobs) { error } else { step_left() })?;
     let mut repair = plan.command.filter(|_| are_of_today(&plan.selected)).ok_or_else(step_left)?;
