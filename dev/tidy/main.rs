@@ -1,7 +1,7 @@
 //! Checks the shape of the repository. It reads the files, and runs no part of the product.
 //!
 //! - `layout`: imports and folders. `style`: purity, banned calls and the size of files. `documents`: names, links and scripts.
-//! - `crates`: their dependencies. `library`: the public names, which are frozen.
+//! - `crates`: their dependencies. `library`: the public names, which are frozen. `methods`: the size of types.
 //! - `protocol`: the marks that tie the code to the rules, and their table.
 //! - `files` reads the repository, `tokens` splits Rust code, and `imports` finds the file that each path leads to.
 
@@ -11,6 +11,7 @@ mod files;
 mod imports;
 mod layout;
 mod library;
+mod methods;
 mod protocol;
 mod style;
 mod tokens;
