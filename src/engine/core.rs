@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitLimit, WaitingKind};
+use chrono_flow_ledger::{Assign, Attempt, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitLimit, WaitingKind};
 use chrono_flow_model::jobs::folder::top_of;
 use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::time::secs_to_ms;
-use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
+use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, UnixMs};
 
 use super::fires::NextFires;
 use super::fires::parsed::ParsedJobs;
@@ -147,8 +147,8 @@ impl Core {
         *self = Core::new(self.settings, ledger);
     }
 
-    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the next fires, which all have up
-    /// to date. So the cost of a takeover depends on the number of open runs, not on the number of jobs.
+    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the next fires, which every controller
+    /// has up to date. So the cost of a takeover depends on the number of open runs, not on the number of jobs.
     pub fn take_over(&mut self, ledger: &Ledger) {
         let next_fires = std::mem::take(&mut self.next_fires);
         *self = Core::with_fires(self.settings, next_fires, ledger);
@@ -156,7 +156,7 @@ impl Core {
 
     /// Updates the index after commands were applied.
     pub fn absorb(&mut self, ledger: &Ledger, effects: &[Effect]) {
-        self.absorb_timers(ledger, effects);
+        self.absorb_fires(ledger, effects);
         for effect in effects {
             match *effect {
                 Effect::Job(id) => {
@@ -184,7 +184,7 @@ impl Core {
 
     /// The part of `absorb` that a follower needs. `take_over` builds the rest.
     #[doc(hidden)]
-    pub fn absorb_timers(&mut self, ledger: &Ledger, effects: &[Effect]) {
+    pub fn absorb_fires(&mut self, ledger: &Ledger, effects: &[Effect]) {
         for effect in effects {
             if let Effect::Job(id) = *effect {
                 self.next_fires.refresh(ledger, id);
@@ -396,7 +396,7 @@ impl Core {
             let level = level.max(ledger.kind_of(run).level_of_worker());
             // A run that was assigned late is caught up on purpose, so it has no deadline.
             let has_deadline =
-                if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
+                if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { Attempt::of(run.trigger).is_punctual_fire() };
             let is_late = has_deadline && now.since(run.start_at) > secs_to_ms(job.spec.start_deadline_s);
             let is_movable = !self.moved.contains_key(&id) && ledger.gate().only_worker(run).is_none();
             if is_late || is_movable && index.take_room(fleet, &job.spec, level, &mut room) {
@@ -529,19 +529,23 @@ fn name_holders(ledger: &Ledger, reader: JobId, jobs: &[JobId]) -> Option<String
 
 /// Whether the wait of a run for a worker has a limit.
 fn may_be_late(ledger: &Ledger, run: &OpenRun) -> bool {
-    ledger.kind_of(run).wait_limit() != WaitLimit::None
+    ledger.kind_of(run).limit_for_worker() != WaitLimit::None
 }
 
 /// Runs of one job that have waited too long for a worker, and must not start late.
 fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
     let deadline = now - secs_to_ms(job.spec.start_deadline_s);
-    let late: Vec<&OpenRun> = runs.iter().filter(|run| run.trigger == Trigger::Schedule && run.start_at < deadline).copied().collect();
+    let late: Vec<&OpenRun> =
+        runs.iter().filter(|run| Attempt::of(run.trigger).is_punctual_fire() && run.start_at < deadline).copied().collect();
     let mut missed = policy::missed_for_want_of_a_worker(ledger, job, &late, now);
     missed.extend(runs.iter().filter(|run| {
-        let patience_ms = match run.trigger {
-            Trigger::Schedule => i64::MAX,
-            Trigger::Manual => MANUAL_WAIT_MS,
-            _ => secs_to_ms(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)),
+        let patience_ms = match Attempt::of(run.trigger) {
+            // `catch_up` has decided about these above.
+            Attempt::PunctualFire => i64::MAX,
+            Attempt::Manual => MANUAL_WAIT_MS,
+            Attempt::LateFire | Attempt::NextStep | Attempt::Retry | Attempt::Other => {
+                secs_to_ms(job.spec.catch_up_window_s.max(job.spec.start_deadline_s))
+            }
         };
         now.since(run.start_at) > patience_ms && may_be_late(ledger, run)
     }));

@@ -82,7 +82,7 @@ impl Command {
                 | NotificationUpdate::Failing { .. },
             ) => level::MESSAGES,
             Command::Tell(NotificationUpdate::ClusterAlarms { .. }) => level::STAYS,
-            Command::Tell(NotificationUpdate::Deadlines { .. }) => level::OCCURRENCES,
+            Command::Tell(NotificationUpdate::Deadlines { .. }) => level::DEADLINES,
             Command::Secret(SecretCommand::Reseal { .. } | SecretCommand::Used(_)) => level::TEAMS,
             Command::Timer(
                 TimerCommand::Change(_)

@@ -20,7 +20,10 @@ pub struct RunKind {
     pub has_open_timer: bool,
 }
 
-/// The source of a run's work. All steps, parts, retries and repairs of that work share it.
+/// The source of a run's work. All steps, parts, retries and repairs of that work share it, as long as the ledger has its flow.
+///
+/// The repair of a backfill's time from the history is that of a fire. A timer or a backfill that a worker brings from a lost ledger is
+/// manual.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RunOrigin {
     /// A due time of the schedule.
@@ -44,6 +47,20 @@ pub enum RunRole {
     FinalStep,
 }
 
+/// The triggers that the limits of a wait tell apart.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Attempt {
+    /// The first attempt of a fire that has not been declared late.
+    PunctualFire,
+    LateFire,
+    /// A person has just started it, and waits for it.
+    Manual,
+    NextStep,
+    Retry,
+    /// Origin and role say all that matters.
+    Other,
+}
+
 /// The effect of a pause on a run that has not started (PROTOCOL B5, M4).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OnPause {
@@ -52,10 +69,10 @@ pub enum OnPause {
     Start,
 }
 
-/// The limit for the wait of a run at the gate, while a lock or a need is in its way, or no worker can take it.
+/// The limit for one kind of wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WaitLimit {
-    /// `wait_max_s`, `queue_max` and `start_deadline_s` of its job.
+    /// The fields of its job say it.
     OfJob,
     /// None, unless its flow blocks the fires of its root. Then those of its job.
     UnlessBlockingFires,
@@ -73,6 +90,8 @@ pub enum PlaceLimit {
     None,
 }
 
+// `apply` follows the rules of these two blocks, so a change needs a new level.
+
 impl RunOrigin {
     /// Whether the work is that of a due time of the schedule. Only such work meets `needs` and `finish_by`.
     pub fn is_for_due_time(self) -> bool {
@@ -82,7 +101,7 @@ impl RunOrigin {
         }
     }
 
-    /// Whether a new fire with `overlap: replace` stops the work. No fire does that of a timer (PROTOCOL M4).
+    /// Whether a new fire with `overlap: replace` stops the work. It can't make up for the work of a timer (PROTOCOL M4).
     pub fn is_replaced_by_fire(self) -> bool {
         match self {
             RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Backfill(_) => true,
@@ -99,6 +118,8 @@ impl RunOrigin {
 }
 
 impl RunKind {
+    /// The fate of a run that is open when its job or folder is paused, and again at each edit of the paused job.
+    ///
     /// A pause stops the schedule and later steps, but not the one run that a person has asked for. A timer must not get lost, so it waits.
     pub fn on_pause(self) -> OnPause {
         if self.has_open_timer {
@@ -113,12 +134,22 @@ impl RunKind {
         }
     }
 
-    /// Whether `overlap` may skip or replace this step or part, and others for its sake. If not, it waits (PROTOCOL I10, J5, K4, M4).
-    pub fn competes_by_overlap(self) -> bool {
-        if self.is_repair {
-            return false;
+    /// Whether a retry or a member of this kind is opened while its job is paused. That of a timer then waits at the gate.
+    pub fn opens_in_pause(self) -> bool {
+        match self.role {
+            _ if self.has_open_timer => true,
+            RunRole::Step | RunRole::FinalStep => false,
+            RunRole::Alone | RunRole::Root => match self.origin {
+                RunOrigin::Fire => self.is_repair,
+                RunOrigin::Manual | RunOrigin::Timer | RunOrigin::Backfill(_) => true,
+            },
         }
+    }
+
+    /// Whether `overlap` may skip or replace this step or part. If not, it waits, and makes no other one skip (PROTOCOL I10, J5, K4, M4).
+    pub fn competes_by_overlap(self, cluster_level: u32) -> bool {
         match self.origin {
+            _ if self.is_repair && cluster_level >= level::REPAIRS => false,
             RunOrigin::Timer | RunOrigin::Backfill(_) => false,
             RunOrigin::Fire | RunOrigin::Manual => match self.role {
                 RunRole::Alone | RunRole::Root | RunRole::Step => true,
@@ -135,8 +166,29 @@ impl RunKind {
         }
     }
 
-    /// No later run makes up for a timer or for the time of a backfill, so these wait.
-    pub fn wait_limit(self) -> WaitLimit {
+    /// Whether it waits for the jobs in `needs`. Those were met before the first attempt, and before the fan-out.
+    pub fn checks_needs(self) -> bool {
+        match Attempt::of(self.trigger) {
+            Attempt::Retry => false,
+            Attempt::PunctualFire | Attempt::LateFire | Attempt::Manual | Attempt::NextStep | Attempt::Other => !self.is_part,
+        }
+    }
+}
+
+// Only the leader follows the rules from here on. They need no level.
+
+impl RunKind {
+    /// The limit of its wait for locks and `needs`: `wait_max_s` and `queue_max`. No later run makes up for a timer or a backfill.
+    pub fn limit_for_locks_and_needs(self) -> WaitLimit {
+        match self.origin {
+            RunOrigin::Fire | RunOrigin::Manual => WaitLimit::OfJob,
+            RunOrigin::Backfill(_) => WaitLimit::UnlessBlockingFires,
+            RunOrigin::Timer => WaitLimit::None,
+        }
+    }
+
+    /// The limit of its wait while no worker can take it: `start_deadline_s`, and then `catch_up`.
+    pub fn limit_for_worker(self) -> WaitLimit {
         match self.origin {
             RunOrigin::Fire | RunOrigin::Manual => WaitLimit::OfJob,
             RunOrigin::Backfill(_) => WaitLimit::UnlessBlockingFires,
@@ -153,7 +205,7 @@ impl RunKind {
     }
 
     pub fn place_limit(self) -> PlaceLimit {
-        if self.is_punctual_fire() {
+        if Attempt::of(self.trigger).is_punctual_fire() {
             return PlaceLimit::StartDeadline;
         }
         if self.is_part || self.waits_for_room() {
@@ -171,37 +223,6 @@ impl RunKind {
             RunOrigin::Backfill(_) => true,
             RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Timer => false,
         }
-    }
-
-    /// Whether it waits for the jobs in `needs`. Those were met before the first attempt, and before the fan-out.
-    pub fn checks_needs(self) -> bool {
-        !self.is_part && attempt(self.trigger) != Attempt::Retry
-    }
-
-    /// Whether it is the first attempt of a fire, and has not been declared late.
-    pub fn is_punctual_fire(self) -> bool {
-        attempt(self.trigger) == Attempt::PunctualFire
-    }
-
-    /// Whether `catch_up` says what happens if it is late.
-    pub fn follows_catch_up(self) -> bool {
-        match attempt(self.trigger) {
-            Attempt::PunctualFire | Attempt::LateFire | Attempt::NextStep => true,
-            Attempt::Manual | Attempt::Retry | Attempt::Other => false,
-        }
-    }
-
-    /// Whether `queue_max` limits the number of such runs that wait for a place in their folder.
-    pub fn queues_for_place(self) -> bool {
-        match attempt(self.trigger) {
-            Attempt::PunctualFire | Attempt::Manual | Attempt::NextStep => true,
-            Attempt::LateFire | Attempt::Retry | Attempt::Other => false,
-        }
-    }
-
-    /// Whether a person has just started it, and waits for it.
-    pub fn is_awaited_by_person(self) -> bool {
-        attempt(self.trigger) == Attempt::Manual
     }
 
     /// The level that its worker needs in any case. Older ones don't set the key of a timer.
@@ -223,26 +244,48 @@ impl RunKind {
     }
 }
 
-/// The triggers that the rules tell apart.
-#[derive(Clone, Copy, PartialEq)]
-enum Attempt {
-    PunctualFire,
-    LateFire,
-    Manual,
-    NextStep,
-    Retry,
-    /// Origin and role say all that matters.
-    Other,
-}
+impl Attempt {
+    pub fn of(trigger: Trigger) -> Attempt {
+        match trigger {
+            Trigger::Schedule => Attempt::PunctualFire,
+            Trigger::CatchUp => Attempt::LateFire,
+            Trigger::Manual => Attempt::Manual,
+            Trigger::After => Attempt::NextStep,
+            Trigger::Retry => Attempt::Retry,
+            Trigger::FanOut | Trigger::Resume | Trigger::Repeat | Trigger::MarkDone => Attempt::Other,
+            Trigger::Backfill | Trigger::Timer | Trigger::Hook => Attempt::Other,
+        }
+    }
 
-fn attempt(trigger: Trigger) -> Attempt {
-    match trigger {
-        Trigger::Schedule => Attempt::PunctualFire,
-        Trigger::CatchUp => Attempt::LateFire,
-        Trigger::Manual => Attempt::Manual,
-        Trigger::After => Attempt::NextStep,
-        Trigger::Retry => Attempt::Retry,
-        Trigger::FanOut | Trigger::Resume | Trigger::Repeat | Trigger::MarkDone => Attempt::Other,
-        Trigger::Backfill | Trigger::Timer | Trigger::Hook => Attempt::Other,
+    /// Whether `start_deadline_s` counts from its due time.
+    pub fn is_punctual_fire(self) -> bool {
+        match self {
+            Attempt::PunctualFire => true,
+            Attempt::LateFire | Attempt::Manual | Attempt::NextStep | Attempt::Retry | Attempt::Other => false,
+        }
+    }
+
+    /// Whether a newer fire makes it needless, with `catch_up: last`.
+    pub fn yields_to_newer_fire(self) -> bool {
+        match self {
+            Attempt::PunctualFire | Attempt::LateFire => true,
+            Attempt::Manual | Attempt::NextStep | Attempt::Retry | Attempt::Other => false,
+        }
+    }
+
+    /// Whether `catch_up` says what happens if it is late.
+    pub fn follows_catch_up(self) -> bool {
+        match self {
+            Attempt::PunctualFire | Attempt::LateFire | Attempt::NextStep => true,
+            Attempt::Manual | Attempt::Retry | Attempt::Other => false,
+        }
+    }
+
+    /// Whether `queue_max` limits the number of such runs that wait for a place in their folder.
+    pub fn queues_for_place(self) -> bool {
+        match self {
+            Attempt::PunctualFire | Attempt::Manual | Attempt::NextStep => true,
+            Attempt::LateFire | Attempt::Retry | Attempt::Other => false,
+        }
     }
 }

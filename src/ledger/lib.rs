@@ -17,14 +17,16 @@
 //!
 //! `engine` decides what to do with this state. The workers know the state of running processes.
 //!
-//! The crate has three layers. `apply` has the rules that change the ledger, and `read` answers questions about it. Below them is its state:
+//! The crate has three layers. `apply` has the rules that change the ledger, and `read` answers questions about it. Below them is its
+//! state:
 //!
 //! - `state` is the `Ledger` itself, with `packed` jobs, sessions and each `open_run`. `kind` has the rules for the kinds of runs.
 //! - Its parts own their maps, and know nothing of each other:
 //!   - Work: `ties` between jobs, `groups` for flows and fan-outs, `retries`, `timers`, `backfills`, and `inherited` from a lost ledger.
 //!   - Results: `occurrences` has health and alarms, `messages` the outbox, and `coverage` the last successes.
 //!   - Configuration: `calendars`, earlier `zones`, the policies of `teams`, and the `audit`.
-//! - `command`: the ways to change it. `entry` and `snapshot`: commands and state as bytes. `maps`: helpers that make it faster and smaller.
+//! - `command`: the ways to change it. `entry` and `snapshot`: commands and state as bytes. `maps`: helpers that make it faster and
+//!   smaller.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
@@ -62,7 +64,7 @@ pub use command::{
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use groups::{End, Group, Member};
-pub use kind::{OnPause, PlaceLimit, RunKind, RunOrigin, RunRole, WaitLimit};
+pub use kind::{Attempt, OnPause, PlaceLimit, RunKind, RunOrigin, RunRole, WaitLimit};
 pub use maps::Shares;
 pub use messages::{About, Message};
 pub use occurrences::{Awaited, Detail, Healths, Needed, Remark, TimerCount, deadline};

@@ -183,7 +183,7 @@ impl Turns {
             self.volatile.runs.ended(runs, &self.ledger);
             match self.licence {
                 Some(_) => self.core.absorb(&self.ledger, &update.effects),
-                None => self.core.absorb_timers(&self.ledger, &update.effects),
+                None => self.core.absorb_fires(&self.ledger, &update.effects),
             }
         }
         self.follow_workers(&before, now);

@@ -46,9 +46,17 @@ pub fn fire_in_the_way(ledger: &Ledger, run: &OpenRun, locks: &[&str], now: Unix
     Some((rivals.find_map(|job| Some((job, next_of(job)?)))?, took_ms))
 }
 
-/// Whether a run waits without a limit. The step of a backfill that blocks the live fires of its root has the usual limits.
-pub fn is_patient(ledger: &Ledger, run: &OpenRun) -> bool {
-    match ledger.kind_of(run).wait_limit() {
+pub fn waits_for_locks_without_limit(ledger: &Ledger, run: &OpenRun) -> bool {
+    is_unlimited(ledger, run, ledger.kind_of(run).limit_for_locks_and_needs())
+}
+
+pub fn waits_for_worker_without_limit(ledger: &Ledger, run: &OpenRun) -> bool {
+    is_unlimited(ledger, run, ledger.kind_of(run).limit_for_worker())
+}
+
+/// The step of a backfill that blocks the live fires of its root has the usual limits.
+fn is_unlimited(ledger: &Ledger, run: &OpenRun, limit: WaitLimit) -> bool {
+    match limit {
         WaitLimit::OfJob => false,
         WaitLimit::UnlessBlockingFires => ledger.stands_by(run) || !root_of(ledger, run).is_some_and(|root| ledger.is_strict(root)),
         WaitLimit::None => true,
@@ -57,7 +65,8 @@ pub fn is_patient(ledger: &Ledger, run: &OpenRun) -> bool {
 
 /// Whether a due live fire waits for the flow of this run. The run may then take any slot.
 pub fn holds_up_fire(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
-    !is_patient(ledger, run) && root_of(ledger, run).is_some_and(|root| ledger.waiting_of(root).any(|fire| fire.scheduled_at <= now))
+    !waits_for_worker_without_limit(ledger, run)
+        && root_of(ledger, run).is_some_and(|root| ledger.waiting_of(root).any(|fire| fire.scheduled_at <= now))
 }
 
 fn root_of(ledger: &Ledger, run: &OpenRun) -> Option<JobId> {
@@ -67,7 +76,7 @@ fn root_of(ledger: &Ledger, run: &OpenRun) -> Option<JobId> {
 /// Whether a run waits for a full lock that a backfill holds. That time does not count for `wait_max_s`.
 pub fn is_behind_backfill<'a>(ledger: &'a Ledger, run: &OpenRun, places: &Places<'a>) -> bool {
     let holders = || places.scarce(ledger.locks_for(run), 0).into_iter().flat_map(|lock| ledger.holders(lock));
-    ledger.open_backfills().next().is_some() && holders().any(|holder| ledger.kind_of(holder).goes_last())
+    ledger.open_backfills().next().is_some() && holders().any(|holder| ledger.backfill_of(holder.id).is_some())
 }
 
 /// For each worker, the number of outstanding runs from which it takes no more of this backfill. It leaves the slots that live runs will

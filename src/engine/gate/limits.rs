@@ -1,10 +1,10 @@
 //! The time limits of a run at the gate: `wait_max_s` for locks and `needs`, and then `start_deadline_s` for a worker.
 
-use chrono_flow_ledger::{Ledger, OpenRun, Ties};
+use chrono_flow_ledger::{Attempt, Ledger, OpenRun, Ties};
 use chrono_flow_model::time::secs_to_ms;
-use chrono_flow_model::{Backfill, BackfillState, CatchUp, JobId, JobSpec, Per, Trigger, UnixMs};
+use chrono_flow_model::{Backfill, BackfillState, CatchUp, JobId, JobSpec, Per, UnixMs};
 
-use super::gaps::is_patient;
+use super::gaps::waits_for_worker_without_limit;
 
 /// The time that the database gets to answer for `needs`, however small `wait_max_s` is.
 const LOOK_UP_MS: i64 = 2_000;
@@ -151,17 +151,18 @@ pub fn is_under_way(ledger: &Ledger, run: &OpenRun, needed: JobId) -> bool {
 /// Whether a run is skipped if it does not start within `start_deadline_s` after its wait. Others start late, as `catch_up` allows. A
 /// shard always does, because it waits for the slots of its siblings.
 pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
-    let is_punctual = spec.catch_up == CatchUp::None && !is_patient(ledger, run);
-    ledger.bound_to(run.id).is_some() || (is_punctual && ledger.kind_of(run).follows_catch_up())
+    let is_punctual = spec.catch_up == CatchUp::None && !waits_for_worker_without_limit(ledger, run);
+    ledger.bound_to(run.id).is_some() || (is_punctual && Attempt::of(run.trigger).follows_catch_up())
 }
 
 /// Whether a run may still start after `start_deadline_s`.
 pub fn may_start_late(ledger: &Ledger, run: &OpenRun, spec: &JobSpec, waited_ms: i64, now: UnixMs) -> bool {
-    let is_newer = |other: &OpenRun| other.trigger == Trigger::Schedule && other.scheduled_at > run.scheduled_at && other.start_at <= now;
-    let is_overtaken = || is_fire(run) && spec.catch_up == CatchUp::Last && ledger.open_runs_of(run.job).any(|other| is_newer(other));
+    let is_newer =
+        |other: &OpenRun| Attempt::of(other.trigger).is_punctual_fire() && other.scheduled_at > run.scheduled_at && other.start_at <= now;
+    let is_overtaken = || {
+        Attempt::of(run.trigger).yields_to_newer_fire()
+            && spec.catch_up == CatchUp::Last
+            && ledger.open_runs_of(run.job).any(|other| is_newer(other))
+    };
     !has_deadline(ledger, run, spec) && waited_ms <= secs_to_ms(spec.catch_up_window_s) && !is_overtaken()
-}
-
-fn is_fire(run: &OpenRun) -> bool {
-    matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp)
 }

@@ -4,7 +4,7 @@
 //! other's parts, and none would get done.
 
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::{JobId, Overlap, RunId, RunState, Trigger};
+use chrono_flow_model::{JobId, Overlap, RunId, RunState, Trigger, level};
 
 /// The effect of `overlap` on a fan-out without room.
 pub enum Clash {
@@ -47,9 +47,10 @@ pub fn clash(ledger: &Ledger, run: &OpenRun) -> Clash {
     }
 }
 
+/// This is no rule of the ledger, so a repair waits here at every level.
 fn always_waits(ledger: &Ledger, run: &OpenRun) -> bool {
     // The repeat of a lost ledger has no flow any more, so only its trigger shows that it is a repair.
-    run.trigger == Trigger::Repeat || !ledger.kind_of(run).competes_by_overlap()
+    run.trigger == Trigger::Repeat || !ledger.kind_of(run).competes_by_overlap(level::REPAIRS)
 }
 
 fn is_cancelled(ledger: &Ledger, fan_out: &OpenRun) -> bool {

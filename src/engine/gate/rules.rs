@@ -6,14 +6,17 @@ use std::rc::Rc;
 
 use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
 use crate::wide::{FolderTurns, Width};
-use chrono_flow_ledger::{Ledger, OpenRun, PlaceLimit, WaitLimit};
+use chrono_flow_ledger::{Attempt, Ledger, OpenRun, PlaceLimit, WaitLimit};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::time::{SECOND_MS, secs_to_ms};
 use chrono_flow_model::worker::Stay;
 use chrono_flow_model::{JobId, JobSpec, Reason, RunId, SessionId, UnixMs, WorkerId};
 
-use super::gaps::{Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, is_patient, last_places, slot_limits};
+use super::gaps::{
+    Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, last_places, slot_limits, waits_for_locks_without_limit,
+    waits_for_worker_without_limit,
+};
 use super::limits::{Waited, is_under_way, may_start_late};
 use super::parallel::{Clash, clash, is_behind_parts, room_for_parts};
 use super::places::Places;
@@ -191,9 +194,11 @@ impl<'a> Pass<'a> {
     /// A backfill waits for an occurrence as long as that is under way. Otherwise nothing would end its wait, so it has `wait_max_s`, too.
     fn check_needs(&mut self, run: &OpenRun, waited: &mut Waited) -> Check {
         let Some((needed, within_s)) = self.ledger.unmet_need(run, self.now) else { return Continue(()) };
-        let waits_on = match self.ledger.kind_of(run).wait_limit() {
+        let waits_on = match self.ledger.kind_of(run).limit_for_locks_and_needs() {
             WaitLimit::OfJob => false,
-            WaitLimit::UnlessBlockingFires => *within_s == 0 && is_patient(self.ledger, run) && is_under_way(self.ledger, run, needed.id),
+            WaitLimit::UnlessBlockingFires => {
+                *within_s == 0 && waits_for_locks_without_limit(self.ledger, run) && is_under_way(self.ledger, run, needed.id)
+            }
             WaitLimit::None => true,
         };
         if waits_on {
@@ -248,8 +253,7 @@ impl<'a> Pass<'a> {
         let spec = &demand.spec;
         let Some(full) = self.shares.full(ledger, run, now) else { return Continue(()) };
         let missed = |ms: i64| Break(Ruling::Skip(Reason::Missed, format!("it waited {} s for {}", ms / SECOND_MS, full.text(ledger))));
-        let kind = ledger.kind_of(run);
-        match kind.place_limit() {
+        match ledger.kind_of(run).place_limit() {
             PlaceLimit::StartDeadline => {
                 let waited_ms = waited.unblock(ledger, run, now);
                 if waited_ms > secs_to_ms(spec.start_deadline_s) && !may_start_late(ledger, run, spec, waited_ms, now) {
@@ -268,7 +272,7 @@ impl<'a> Pass<'a> {
                 return Break(self.keep_place(run, demand));
             }
         }
-        if kind.queues_for_place() && self.is_one_too_many(run, spec.queue_max) {
+        if Attempt::of(run.trigger).queues_for_place() && self.is_one_too_many(run, spec.queue_max) {
             return Break(Ruling::Skip(
                 Reason::Missed,
                 format!("`queue_max` runs of the job were already waiting for {}", full.text(ledger)),
@@ -286,7 +290,7 @@ impl<'a> Pass<'a> {
         // A backfill or a timer always waits for a spare slot, but never for the absent worker of a part.
         let is_exempt = match supply {
             Supply::Workers { .. } => self.ledger.kind_of(run).waits_for_room(),
-            Supply::Nobody => self.leader.is_new || is_patient(self.ledger, run) && demand.worker.is_none(),
+            Supply::Nobody => self.leader.is_new || (waits_for_worker_without_limit(self.ledger, run) && demand.worker.is_none()),
         };
         if is_exempt || !self.is_too_late(run, demand, supply, waited_ms) {
             return Continue(());
@@ -366,7 +370,7 @@ impl<'a> Pass<'a> {
 
     fn is_too_late(&mut self, run: &OpenRun, demand: &Demand, supply: Supply, waited_ms: i64) -> bool {
         let spec = &demand.spec;
-        if self.ledger.kind_of(run).is_awaited_by_person() {
+        if Attempt::of(run.trigger) == Attempt::Manual {
             return waited_ms > MANUAL_WAIT_MS || supply == Supply::Nobody && self.is_one_too_many(run, spec.queue_max);
         }
         if waited_ms <= secs_to_ms(spec.start_deadline_s) {
@@ -414,7 +418,7 @@ impl<'a> Pass<'a> {
 
     /// A backfill or a timer waits for locks without a limit, and so does a live run for a lock that a backfill holds.
     fn wait_for_locks(&mut self, run: &OpenRun, waited: &mut Waited) -> Ruling {
-        if is_patient(self.ledger, run) {
+        if waits_for_locks_without_limit(self.ledger, run) {
             waited.excuse();
             return Ruling::Wait;
         }
@@ -427,7 +431,7 @@ impl<'a> Pass<'a> {
     /// Only a schedule can add fan-outs to this line for ever. All others were paced before.
     fn wait_for_turn(&mut self, run: &OpenRun, waited: &mut Waited, spec: &JobSpec) -> Ruling {
         waited.excuse();
-        if self.ledger.kind_of(run).is_punctual_fire() && self.is_one_too_many(run, spec.queue_max.max(1)) {
+        if Attempt::of(run.trigger).is_punctual_fire() && self.is_one_too_many(run, spec.queue_max.max(1)) {
             return Ruling::Skip(Reason::QueueFull, "`queue_max` runs of the job were already waiting for their turn to fan out".into());
         }
         Ruling::Wait
@@ -441,7 +445,7 @@ impl<'a> Pass<'a> {
         let what = || awaited(ledger, run, now).text;
         if waited.reaches_wait_max(ledger, run, ties, now) {
             Ruling::Skip(reason, format!("it waited {} s for {}", ties.wait_max_s, what()))
-        } else if !is_patient(ledger, run) && self.is_one_too_many(run, ties.queue_max) {
+        } else if !waits_for_locks_without_limit(ledger, run) && self.is_one_too_many(run, ties.queue_max) {
             Ruling::Skip(Reason::QueueFull, format!("`queue_max` runs of the job were already waiting for {}", what()))
         } else {
             Ruling::Wait

@@ -186,7 +186,7 @@ fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
             wait(WaitKind::OwnWorker, format!("the worker {worker} (`same_worker`){drain}"))
         }
         Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}")),
-        None if ledger.kind_of(run).goes_last() => {
+        None if ledger.backfill_of(run.id).is_some() => {
             wait(WaitKind::Worker, "a slot that live runs don't need while it runs, at a matching worker of this version")
         }
         None => wait(WaitKind::Worker, "a worker"),

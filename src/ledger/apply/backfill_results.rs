@@ -7,10 +7,10 @@ use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Outcome, Reason, RunId, RunState, UnixMs, Verdict, level};
 
-use super::run_end::RunEnd;
+use super::run_end::{RunEnd, Sequel};
 use super::turn::Turn;
 
-/// A run in a flow counts only with the end of that.
+/// A run in a flow does not count here. Its flow does, in `flow_ended`.
 pub(super) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
     let RunEnd { run, outcome, .. } = *end;
     if mutation::is(Mutation::CoversAnyEnd) && !run.is_by_hand {
@@ -19,11 +19,12 @@ pub(super) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
     if ledger.membership(run.id).is_some() {
         return;
     }
-    let is_success = outcome.state == RunState::Succeeded;
+    let has_succeeded = outcome.state == RunState::Succeeded;
+    let is_success = has_succeeded || matches!(end.sequel, Sequel::Spared);
     let Outcome { started_at, finished_at: at, .. } = *outcome;
     note_result(ledger, turn, WorkEnd { id: run.id, job: run.job, due: run.scheduled_at, is_success, started_at, at });
 
-    let has_done_work = is_success && outcome.reason != Some(Reason::Idle);
+    let has_done_work = has_succeeded && outcome.reason != Some(Reason::Idle);
     if has_done_work && !run.is_by_hand && ledger.is_strict(run.job) && !ledger.earlier_ledger().is_stray(run) {
         coverage::cover_lone(ledger, turn, run.job, run.scheduled_at);
     }
@@ -40,7 +41,7 @@ pub(super) fn flow_ended(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, id: R
     }
 }
 
-pub(super) fn note_result(ledger: &mut Ledger, turn: &mut Turn, end: WorkEnd) {
+fn note_result(ledger: &mut Ledger, turn: &mut Turn, end: WorkEnd) {
     let backfills: Vec<RunId> = ledger.backfills_of(end.job).map(|open| open.progress.id).collect();
     for id in backfills {
         ledger.backfills.note_end(id, end);

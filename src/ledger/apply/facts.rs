@@ -1,4 +1,4 @@
-//! The facts that the parts of the ledger keep under the id of a run or a flow. Only this file hands them on, and forgets them.
+//! The facts that the parts of the ledger keep under the id of a run or a flow. This file hands them on, and only it forgets them.
 //!
 //! A new fact needs a line in `forget_open` or `forget_recorded`, one in `facts_of_unknown_runs`, and one in `hand_on_to_retry` if a retry
 //! keeps it.
@@ -72,7 +72,20 @@ pub(super) fn hand_on_to_flow(ledger: &mut Ledger, root: &OpenRun, flow: RunId) 
     ledger.backfills.hand_on(root.id, flow, root.scheduled_at);
 }
 
-/// Gives a step or a part the facts of its flow. The key of a timer needs no copy, because `key_of` finds it there.
+/// Notes whether the id of a flow is that of a fire. Call it when the flow begins.
+pub(super) fn index_origin(ledger: &mut Ledger, id: RunId) {
+    let is_of_fire = ledger.group(id).is_some_and(|flow| ledger.ids().is_flow_of_fire(id, flow));
+    ledger.flows.set_of_fire(id, is_of_fire);
+}
+
+/// The same for all flows: after a snapshot was read, and when a forgiven clock changes the ids of fires.
+pub(super) fn index_origins(ledger: &mut Ledger) {
+    for id in ledger.flows.flow_ids() {
+        index_origin(ledger, id);
+    }
+}
+
+/// Gives a step or a part the facts of its flow. `key_of` finds a timer's key there, and `flows::values` gives it its parameters.
 pub(super) fn hand_on_to_member(ledger: &mut Ledger, flow: RunId, member: &OpenRun) {
     ledger.backfills.hand_on(flow, member.id, member.scheduled_at);
 }
@@ -105,6 +118,12 @@ pub(super) fn forget_recorded(ledger: &mut Ledger, run: RunId) {
     ledger.parameters.remove(&run);
     ledger.flows.forget_seat(run);
     ledger.backfills.forget_member(run);
+}
+
+/// Forgets the flow of a root that was skipped, as if it had never had one.
+pub(super) fn forget_unstarted_flow(ledger: &mut Ledger, root: RunId, flow: RunId) {
+    ledger.flows.forget_seat(root);
+    forget_flow(ledger, flow);
 }
 
 pub(super) fn forget_flow(ledger: &mut Ledger, flow: RunId) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 
-use crate::apply::{calendars, changes, coverage, requests, runs};
+use crate::apply::{calendars, changes, coverage, facts, requests, runs};
 use crate::command::{Effect, Forgive, Reply};
 use crate::open_run::{OpenRun, Waiting};
 use crate::packed::{Head, PackedJob};
@@ -35,6 +35,8 @@ pub(super) fn forgive(ledger: &mut Ledger, turn: &mut Turn, forgive: &Forgive) -
     let (round, mut early) = ledger.forgiven.take().map_or((0, OrdSet::new()), |last| (last.round, last.early));
     early.extend(ledger.open.values().filter(|run| run.assigned.is_some() && run.start_at > from).map(|run| run.id));
     ledger.forgiven = Some(Forgiven { round: round.saturating_add(1), index: turn.index, from, early });
+    facts::index_origins(ledger);
+
     if !mutation::is(Mutation::ForgivesOnlyTimers) {
         take_back_early_runs(ledger, turn, at, from);
     }

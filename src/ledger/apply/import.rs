@@ -1,4 +1,5 @@
-//! Begins a new ledger, with the settings and jobs of the database. There are none, or those of a lost ledger or a backup (PROTOCOL A5, A6).
+//! Begins a new ledger, with the settings and jobs of the database. There are none, or those of a lost ledger or a backup (PROTOCOL A5,
+//! A6).
 
 use std::collections::BTreeSet;
 

@@ -164,6 +164,7 @@ pub(crate) fn build_indexes(ledger: &mut Ledger) {
         ledger.calendars.index(kind, text, true);
     }
     ledger.flows.index();
+    facts::index_origins(ledger);
     ledger.backfills.index();
     ledger.timers.index();
     settings::count_jobs(ledger);

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::apply::requests;
+use crate::apply::{facts, requests};
 use crate::command::{PastFlow, Repair, RepairAction, Reply};
 use crate::groups::{Finals, Group, GroupId, Member, Round, RoundKind};
 use crate::read::repairs::check_repair;
@@ -56,6 +56,8 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, mut repair: Rep
         ledger.flows.put_round(id, Arc::new(round));
     }
     ledger.flows.begin(GroupId::of_flow(id), Group { stop: None, ended_at: None, resumes: flow.resumes.saturating_add(1), ..flow });
+    facts::index_origin(ledger, id);
+
     turn.unsettle(GroupId::of_flow(id), repair.at);
 }
 
@@ -101,7 +103,7 @@ fn kind_of_round(action: &RepairAction, flow: &Group) -> RoundKind {
 /// Monday's flow has failed, and so put its root in trouble. If the root is healthy now, a later flow has succeeded. Then a failure of this
 /// repair opens no alarm.
 fn has_recovered_since(ledger: &Ledger, id: RunId, flow: &Group) -> bool {
-    // The failures of backfills and timers put no job in trouble.
+    // The failures of backfills and timers put no job in trouble (`leave_undone` and `judge_timer` in `health`).
     let counts_for_health = ledger.backfill_of(id).is_none() && flow.key().is_none();
     let has_failed = ledger.flows.ended_in(id) > 0 && Verdict::of_flow(&ledger.flows.verdicts(id, flow)).result == OccurrenceResult::Failed;
     let is_healthy = ledger.has_job(flow.job()) && ledger.health.of(flow.job()).is_none();

@@ -22,6 +22,8 @@ pub(super) enum Sequel {
     Result,
     /// The same, but a cancellation, a pause or other work has taken the run back before its start. Below level 7, that sends no message.
     TakenBack,
+    /// The same, for a retry that is needless, because the lost attempt before it has succeeded (PROTOCOL F3).
+    Spared,
     /// The work goes on with another attempt.
     Retry(Box<Retry>),
 }

@@ -44,6 +44,9 @@ pub struct FlowState {
     /// Open groups, by the job of their first member.
     #[serde(skip)]
     pub(super) open: OrdSet<(JobId, GroupId)>,
+    /// The flows whose ids show that a fire has opened them. The gate asks for each step in its line, and an id costs two hashes.
+    #[serde(skip)]
+    of_fires: OrdSet<RunId>,
     #[serde(skip)]
     pub(super) kept: KeptFlows,
 }
@@ -166,6 +169,22 @@ impl FlowState {
         open.filter_map(|(_, id)| Some((*id, self.groups.get(id)?)))
     }
 
+    pub(crate) fn is_of_fire(&self, flow: RunId) -> bool {
+        self.of_fires.contains(&flow)
+    }
+
+    pub(crate) fn set_of_fire(&mut self, flow: RunId, is_of_fire: bool) {
+        if is_of_fire {
+            self.of_fires.insert(flow);
+        } else {
+            self.of_fires.remove(&flow);
+        }
+    }
+
+    pub(crate) fn flow_ids(&self) -> Vec<RunId> {
+        self.groups.keys().filter(|id| id.step.is_none()).map(|id| id.flow).collect()
+    }
+
     pub(crate) fn begin(&mut self, id: GroupId, group: Group) {
         self.open.insert((group.job(), id));
         self.groups.insert(id, Arc::new(group));
@@ -213,6 +232,7 @@ impl FlowState {
     /// Removes a flow with its fan-outs and its round.
     pub(crate) fn forget_flow(&mut self, flow: RunId) {
         self.rounds.remove(&flow);
+        self.of_fires.remove(&flow);
         let groups: Vec<(JobId, GroupId)> = self.groups_of(flow).map(|(id, group)| (group.job(), *id)).collect();
         for (job, id) in groups {
             self.groups.remove(&id);

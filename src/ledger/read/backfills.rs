@@ -58,10 +58,9 @@ impl Ledger {
     pub fn coverage_source(&self, run: &OpenRun) -> Option<JobId> {
         match self.membership(run.id) {
             Some(_) if self.flows.repeat_of(run.id).is_some_and(|round| round.is_recalled) => None,
-            Some(place) => self
-                .group(place.id)
-                .filter(|flow| self.is_strict(flow.job()) && self.ids().is_flow_of_fire(place.id, flow))
-                .map(|flow| flow.job()),
+            Some(place) => {
+                self.group(place.id).filter(|flow| self.is_strict(flow.job()) && self.flows.is_of_fire(place.id)).map(|flow| flow.job())
+            }
             None => (!run.is_by_hand).then_some(run.job),
         }
     }

@@ -15,7 +15,7 @@ impl EarlierLedger<'_> {
         let is_step = matches!(run.trigger, Trigger::After | Trigger::Resume | Trigger::Repeat)
             || !run.is_by_hand && run.assigned_job().and_then(Ties::of).is_some_and(|it| !it.after.is_empty());
         let has_lost_backfill = run.trigger == Trigger::Backfill && self.ledger.backfill_of(run.id).is_none();
-        let has_lost_timer = run.trigger.is_timer() && !self.ledger.key_of(run.id).is_some();
+        let has_lost_timer = run.trigger.is_timer() && self.ledger.key_of(run.id).is_none();
         is_step && self.ledger.membership(run.id).is_none() || has_lost_backfill || has_lost_timer || self.is_stray_part(run)
     }
 

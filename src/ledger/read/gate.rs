@@ -139,7 +139,7 @@ impl<'a> Gate<'a> {
     pub fn is_held_by_pause(self, run: &OpenRun, now: UnixMs) -> bool {
         // The gate asks for each run in its line, and most clusters have no timers.
         self.ledger.timers.released_len() > 0
-            && self.ledger.packed_job(run.job).is_some_and(|job| self.ledger.is_paused(job, now))
             && self.ledger.kind_of(run).on_pause() == OnPause::Wait
+            && self.ledger.packed_job(run.job).is_some_and(|job| self.ledger.is_paused(job, now))
     }
 }

@@ -22,20 +22,14 @@ impl Ledger {
             role,
             is_part: membership.is_some_and(|membership| membership.part.is_some()),
             trigger: run.trigger,
-            has_open_timer: self.timers.has_head(self.flows.flow_or_run(run.id)),
+            has_open_timer: self.timers.has_head(membership.map_or(run.id, |membership| membership.id)),
         }
     }
 
     /// The origin of a flow that is open, or can be resumed.
     #[doc(hidden)]
     pub fn origin_of_flow(&self, id: RunId) -> RunOrigin {
-        if let Some(origin) = noted_origin(self, id) {
-            return origin;
-        }
-        let Some(flow) = self.group(id) else { return RunOrigin::Manual };
-        // A flow that a repair has brought back from the history has a new id, so its round says it.
-        let is_scheduled = self.flows.round(id).is_some_and(|round| round.is_scheduled);
-        if is_scheduled || self.ids().is_flow_of_fire(id, flow) { RunOrigin::Fire } else { RunOrigin::Manual }
+        noted_origin(self, id).unwrap_or_else(|| fire_or_manual(self, id))
     }
 
     /// Whether the row of a run shows how its job is doing now. That of a part or a backfill does not.
@@ -66,7 +60,7 @@ fn origin_of_run(ledger: &Ledger, run: &OpenRun, membership: Option<&Membership>
     }
     match membership {
         // `is_by_hand` is false for every later step, and true for the root of every repair.
-        Some(membership) if membership.step > 0 || membership.resumes > 0 => ledger.origin_of_flow(membership.id),
+        Some(membership) if membership.step > 0 || membership.resumes > 0 => fire_or_manual(ledger, membership.id),
         // A timer or a backfill that was lost with an earlier ledger counts as manual here.
         _ if run.is_by_hand => RunOrigin::Manual,
         _ => RunOrigin::Fire,
@@ -79,4 +73,10 @@ fn noted_origin(ledger: &Ledger, id: RunId) -> Option<RunOrigin> {
         return Some(RunOrigin::Timer);
     }
     ledger.backfill_of(id).map(RunOrigin::Backfill)
+}
+
+fn fire_or_manual(ledger: &Ledger, flow: RunId) -> RunOrigin {
+    // A flow that a repair has brought back from the history can have a new id, so its round says it.
+    let is_scheduled = ledger.flows.is_of_fire(flow) || ledger.flows.round(flow).is_some_and(|round| round.is_scheduled);
+    if is_scheduled { RunOrigin::Fire } else { RunOrigin::Manual }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::command::Request;
-use crate::groups::Group;
+use crate::groups::{Group, GroupId};
 use crate::occurrences::{Healths, Needed};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::{JobHealth, JobId, Only, Outcome, RunId, TimerName, Undone, UnixMs, level};
@@ -85,14 +85,25 @@ impl<'a> Occurrences<'a> {
 
     /// The same for the timer or delivery with this key, or for the work without one.
     pub fn is_open_with(self, job: JobId, due: UnixMs, key: Option<&str>) -> bool {
-        let root = self.ledger.graph().root_of(job);
-        let is_own = |id: RunId, flow: &Group| flow.scheduled_at == due && self.ledger.key_of(id) == key;
-        let is_pending = |flow: &Group| root == job || flow.members.iter().any(|member| member.job == job && member.end.is_none());
-        self.ledger.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).any(|((_, run), ())| self.ledger.key_of(*run) == key)
-            || key.is_none() && self.ledger.waiting_of(root).any(|fire| fire.scheduled_at == due)
-            || self.ledger.flows.open_of(root).any(|(id, flow)| is_own(id.flow, flow) && is_pending(flow))
-            // A manual flow can begin in the middle.
-            || self.ledger.flows.open_of(job).any(|(id, flow)| is_own(id.flow, flow))
+        let ledger = self.ledger;
+        let root = ledger.graph().root_of(job);
+        // The ids of runs begin with their due time.
+        let mut own_runs = ledger.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX)));
+        if own_runs.any(|((_, run), ())| ledger.key_of(*run) == key) {
+            return true;
+        }
+        // The fire of its root waits for an earlier run. A timer is never such a fire.
+        if key.is_none() && ledger.waiting_of(root).any(|fire| fire.scheduled_at == due) {
+            return true;
+        }
+        let is_for_this_work = |id: GroupId, group: &Group| group.scheduled_at == due && ledger.key_of(id.flow) == key;
+        // The work of a root lasts as long as its flow. That of a step ends with the step.
+        let has_job_ahead = |flow: &Group| root == job || flow.members.iter().any(|member| member.job == job && member.end.is_none());
+        if ledger.flows.open_of(root).any(|(id, flow)| is_for_this_work(id, flow) && has_job_ahead(flow)) {
+            return true;
+        }
+        // A manual flow can begin with this job, in the middle of its root's steps.
+        ledger.flows.open_of(job).any(|(id, flow)| is_for_this_work(id, flow))
     }
 
     /// Whether any job may have open work for an earlier time.

@@ -16,7 +16,7 @@ impl<'a> Gate<'a> {
         if fire.kind == WaitingKind::Deferred { self.ledger.has_open(fire.job) } else { self.is_taken(fire.job) }
     }
 
-    /// Whether one of those holds up a timer, or a manual run that has waited. These take turns with waiting steps (PROTOCOL I4).
+    /// Whether an open run or flow holds up a timer, or a manual run that has waited. These take turns with waiting steps (PROTOCOL I4).
     pub fn is_taken(self, job: JobId) -> bool {
         if self.next_step(job).is_none_or(|next| self.ledger.timers.was_passed(next)) {
             return self.ledger.has_open(job);

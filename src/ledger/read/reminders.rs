@@ -6,7 +6,7 @@ use chrono_flow_model::{Event, JobId, Rule, UnixMs};
 use super::notifications::Notifications;
 
 impl<'a> Notifications<'a> {
-    /// The jobs whose reminder, deadline or digest is due.
+    /// The jobs with a reminder or a digest that is due, or with an occurrence that was left out and is overdue now.
     pub fn reminders(self, now: UnixMs) -> impl Iterator<Item = JobId> {
         let digests = self.ledger.digests.iter().map(|(job, _)| job).filter(move |job| self.due_digest(*job, now).is_some());
         let alarms = self.ledger.alarms.jobs().filter(move |job| self.reminding_rule(*job, now).is_some());

@@ -9,7 +9,7 @@ use crate::occurrences::reader::{Reader, flow_of};
 use crate::state::shared::EngineState;
 use chrono_flow_interface::{EngineError, FlowError, Requester};
 use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction};
-use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::level::REPAIRS;
 use chrono_flow_model::{ErrorCode, Flow, JobId, Occurrence, OccurrenceResult, RunState, TimerName, UnixMs};
 
 use super::given_values::{self, HISTORY_WAIT};
@@ -41,7 +41,7 @@ impl EngineState {
         if is_new_request && let Some(root) = &history.root {
             check_not_replaced(flow, root)?;
         }
-        if reader.ledger.level() < OCCURRENCES {
+        if reader.ledger.level() < REPAIRS {
             return Ok(Command::Flow(FlowCommand::Resume { at, request, flow: flow.id, from }));
         }
 

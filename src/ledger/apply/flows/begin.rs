@@ -54,6 +54,7 @@ fn open_flow(ledger: &mut Ledger, root: &OpenRun, jobs: &BTreeSet<JobId>) {
     ledger.flows.seat_root(root.id, membership);
     facts::hand_on_to_flow(ledger, root, id);
     ledger.flows.begin(GroupId::of_flow(id), Group::new(root.scheduled_at, members));
+    facts::index_origin(ledger, id);
 }
 
 /// Turns a run into a group of parts. `room` is the number of shards that keeps the workers busy.

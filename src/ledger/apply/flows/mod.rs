@@ -1,6 +1,7 @@
 //! Opens flows and fan-outs, and lets them go on (PROTOCOL I).
 //!
-//! The end of a run only marks its member (`runs::members`). After each command, `apply::settle` calls `go_on` for each group that has changed.
+//! The end of a run only marks its member (`runs::members`). After each command, `apply::settle` calls `go_on` for each group that has
+//! changed.
 //!
 //! - `bind` checks and writes the edges between jobs.
 //! - `begin` opens a group, `release` opens the runs of its next members, and `result` ends it. `overlap` skips or replaces members.

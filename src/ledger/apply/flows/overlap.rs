@@ -5,10 +5,9 @@ use std::sync::Arc;
 use crate::apply::runs;
 use crate::apply::turn::Turn;
 use crate::groups::GroupId;
-use crate::kind::RunKind;
 use crate::open_run::OpenRun;
 use crate::state::Ledger;
-use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, UnixMs, level};
+use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
 
 /// Asks the open flows and runs of a job to end, for a fire with `overlap: replace`.
 pub(crate) fn replace_open(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, job: JobId) {
@@ -27,10 +26,7 @@ pub(crate) fn replace_open(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, job
 
 /// Decides about a member that was just released. Returns the reason if it is skipped. Otherwise it waits at the gate.
 pub(super) fn meet_overlap(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> Option<Reason> {
-    let competes = |run: &OpenRun| {
-        let kind = ledger.kind_of(run);
-        RunKind { is_repair: kind.is_repair && ledger.level() >= level::REPAIRS, ..kind }.competes_by_overlap()
-    };
+    let competes = |run: &OpenRun| ledger.kind_of(run).competes_by_overlap(ledger.level());
     let ahead: Vec<Arc<OpenRun>> = ledger.ahead_of(run).into_iter().filter(|other| competes(run) && competes(other)).cloned().collect();
     let spec = ahead.first().and_then(|_| ledger.job(run.job))?.spec;
     match spec.overlap {

@@ -7,7 +7,6 @@ use crate::apply::turn::Turn;
 use crate::apply::{facts, health, runs};
 use crate::command::Effect;
 use crate::groups::{Broken, Group, GroupId, Member, MemberId, Obstacle, RoundKind, derived_id};
-use crate::kind::OnPause;
 use crate::open_run::OpenRun;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -151,7 +150,7 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
         return Ok(Some(skipped(Reason::Deleted, Some(format!("its parent `{parent}`, or a step before that, was deleted")), at)));
     }
     let is_paused = ledger.is_paused(job, at.max(run.start_at)) && !mutation::is(Mutation::RunsPausedStep);
-    if is_paused && ledger.kind_of(run).on_pause() == OnPause::Skip {
+    if is_paused && !ledger.kind_of(run).opens_in_pause() {
         return Ok(Some(skipped(Reason::Paused, None, at)));
     }
     // Its lost run has succeeded since the resume began (PROTOCOL F3).

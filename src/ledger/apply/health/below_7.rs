@@ -1,7 +1,8 @@
 //! The rules for messages below level 7. They follow single runs, and know nothing of occurrences.
 //!
-//! **Never change their behaviour.** Members of release 3 apply the same entries, and a log of that level is replayed at each start. A new
-//! rule belongs in the other files of this folder. Only `ends` and `clock` call this one, and only below level 7.
+//! **Never change their behaviour.** Members of release 3 apply the same entries, and a log of that level is replayed at each start.
+//! `dev/histories` fails if it changes, also through a function that this file calls. A new rule belongs in the other files of this folder.
+//! Only `ends` and `clock` call this one, and only below level 7.
 //!
 //! Each job has a `JobTrouble`, which turns the end of a run into events. The root of a flow also reports for its later steps: their
 //! failure at once, and its success only when the flow has succeeded.

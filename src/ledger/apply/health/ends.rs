@@ -19,7 +19,7 @@ pub(crate) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
     if ledger.level() < level::OCCURRENCES {
         match end.sequel {
             Sequel::Result => tell_end_below_7(ledger, &end.row),
-            Sequel::TakenBack | Sequel::Retry(_) => {}
+            Sequel::TakenBack | Sequel::Spared | Sequel::Retry(_) => {}
         }
         return;
     }
@@ -27,8 +27,8 @@ pub(crate) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
         // The work has no result yet.
         Sequel::Retry(_) => {}
         // A part counts only through the run of its fan-out.
-        Sequel::Result | Sequel::TakenBack if ledger.is_part(end.run.id) => {}
-        Sequel::Result | Sequel::TakenBack => {
+        Sequel::Result | Sequel::TakenBack | Sequel::Spared if ledger.is_part(end.run.id) => {}
+        Sequel::Result | Sequel::TakenBack | Sequel::Spared => {
             let row = end.counted_row(ledger);
             turn.ended.push(Ended { source: end.run.id, row, at: end.outcome.finished_at, is_by_hand: end.run.is_by_hand });
         }

@@ -11,7 +11,7 @@ use crate::state::Ledger;
 use chrono_flow_model::{Event, JobHealth, JobId, Reason, UnixMs};
 
 use super::judge::judge;
-use super::rise::{failed_row, inherit_alarm};
+use super::stand_ins::{failed_row, inherit_alarm};
 use super::work::{Blame, Work};
 
 /// Takes the troubles that jobs had before this ledger judged.

@@ -114,8 +114,8 @@ fn idle(ledger: &mut Ledger, work: &Work) {
 /// Takes work that has failed, or was missed.
 fn leave_undone(ledger: &mut Ledger, work: &Work, event: Event) {
     match work.origin {
-        // A backfill opens no alarm, and leaves the health alone. It sends one message at its end (`report_backfill`). That of a lost ledger
-        // has no end, so its work is told like any other.
+        // A backfill opens no alarm, and leaves the health alone. It sends one message at its end (`report_backfill`). That of a lost
+        // ledger has no end, so its work is told like any other.
         RunOrigin::Backfill(id) if !work.is_repair && ledger.open_backfill(id).is_some() => {
             if ledger.has_targets() {
                 ledger.backfill_failures.note(id, work.report(ledger));
@@ -202,7 +202,8 @@ fn count_skip(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) -> 
     ledger.overlap_skips.of(counted_job).is_some_and(|skips| skips.is_hung(work.at - own_limit_ms.unwrap_or(0)))
 }
 
-/// `overdue_after_s` means "done by then". If the flow has ended without this step, and nobody has heard of that, it is overdue at that time.
+/// `overdue_after_s` means "done by then". If the flow has ended without this step, and nobody has heard of that, it is overdue at that
+/// time.
 fn watch_left_out_step(ledger: &mut Ledger, work: &Work) {
     let job = work.job();
     let is_left_out = match work.verdict.cause {

@@ -8,7 +8,7 @@
 //!
 //! Beside that path:
 //! - `clock` has the messages that only the time causes. `deadlines` judges `finish_by`, for the jobs that `watches` finds.
-//! - `rise` takes over the troubles of level 6, and `history` those of a lost ledger.
+//! - `rise` takes over the troubles of level 6, and `history` those of a lost ledger. Both make `stand_ins` for what is not known.
 //! - `below_7` replaces all of this in a cluster of a lower level.
 
 mod alarms;
@@ -21,6 +21,7 @@ mod history;
 mod judge;
 mod recovery;
 mod rise;
+mod stand_ins;
 mod steps;
 mod watches;
 mod work;

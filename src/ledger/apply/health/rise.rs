@@ -1,17 +1,19 @@
-//! Turns the troubles of level 6 into health and alarms, when the cluster reaches level 7. That sends no message, and ends no alarm.
+//! Turns the state of level 6 into health and alarms, when the cluster reaches level 7. That sends no message, and ends no alarm.
 //!
 //! Level 6 knows that a job has failed three times, but not for which times. So this file guesses, and the leader then brings the truth
-//! from the `history`. It runs once in the life of a cluster, and is replayed from old logs: never change its behaviour.
+//! from the `history`. A guess only has to keep the alarm open until the next real success.
+//!
+//! Old logs replay this, so its results must stay. `dev/histories` raises the level in its histories, and fails if they change, also
+//! through a function that this file calls. A new field of health needs nothing here: it begins with its default.
 
 use std::sync::Arc;
 
 use crate::groups::{Group, MemberId, Round};
-use crate::occurrences::{Remark, Report};
-use crate::state::{Ledger, blank};
-use chrono_flow_model::{
-    Backfill, Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, RunState, Times, Trigger, Undone, UnixMs, Verdict,
-};
+use crate::occurrences::Report;
+use crate::state::Ledger;
+use chrono_flow_model::{Backfill, Event, JobHealth, JobId, JobTrouble, Reason, Run, RunId, Times, Trigger, Undone, UnixMs, Verdict};
 
+use super::stand_ins::{failed_row, inherit_alarm};
 use super::watches::watch_folder;
 use super::work::Work;
 
@@ -32,42 +34,73 @@ pub(crate) fn take_over_level_6(ledger: &mut Ledger) {
     }
 }
 
+/// The runs that stand in for the problems of one job.
+struct Guesses {
+    /// Its last failure, if it is failing. Level 6 has the id of that run, and the id has the due time.
+    failed: Option<Run>,
+    /// A skip just after the due time of the run that hangs, if one does. So the end of that run is no recovery, but the next one is.
+    behind_hung_run: Option<Run>,
+    /// A skip before all open and future work, for a problem whose time is not known. So the next success ends it.
+    recent: Run,
+}
+
 fn take_over_trouble(ledger: &mut Ledger, job: JobId, trouble: &JobTrouble) {
-    let now = ledger.watermark;
-    let mut failed = None;
-    if let Some(id) = trouble.run
-        && trouble.failures > 0
-    {
-        let row = failed_row(ledger, job, id, id.instant());
-        ledger.health.inherit(job, JobHealth::inherited(undone_for(&row, 1), trouble.failures));
-        failed = Some(row);
-    }
+    let guesses = guess_runs(ledger, job, trouble);
+    take_over_health(ledger, job, trouble, &guesses);
+    take_over_alarm(ledger, job, trouble, &guesses);
+}
 
-    // The time that was missed or slow is not known. The next success must end the trouble, so it is put before all work that is to come.
-    let oldest_open = ledger.occurrences().oldest_open(job, ledger.graph().root_of(job)).unwrap_or(now);
-    let recent = ledger.ids().skipped_row(job, oldest_open.min(now - LOOKED_AHEAD_MS), Reason::Missed, now);
-    // The end of a run that hangs is no recovery, so its skips are put just after it.
-    let hanging = ledger.overlap_skips.of(job).map(|skips| ledger.ids().skipped_row(job, skips.due + 1, Reason::Overlap, now));
-    let missed = hanging.as_ref().unwrap_or(&recent);
-    // A failure with a real time is better than a guess.
-    if trouble.told.contains(&Event::Missed) && (hanging.is_some() || failed.is_none()) {
-        ledger.health.fail(job, undone_for(missed, 0));
+fn guess_runs(ledger: &Ledger, job: JobId, trouble: &JobTrouble) -> Guesses {
+    let skip_at = |due: UnixMs, reason: Reason| ledger.ids().skipped_row(job, due, reason, ledger.watermark);
+    let mut recent_due = ledger.watermark - LOOKED_AHEAD_MS;
+    if let Some(open_due) = ledger.occurrences().oldest_open(job, ledger.graph().root_of(job)) {
+        recent_due = recent_due.min(open_due);
     }
+    let failed = match trouble.run {
+        Some(id) if trouble.failures > 0 => Some(failed_row(ledger, job, id, id.instant())),
+        _ => None,
+    };
+    let behind_hung_run = ledger.overlap_skips.of(job).map(|skips| skip_at(skips.due + 1, Reason::Overlap));
+    Guesses { failed, behind_hung_run, recent: skip_at(recent_due, Reason::Missed) }
+}
 
-    let targets = ledger.notifications().rule_for(job).map(|rule| rule.to).unwrap_or_default();
-    for &event in &trouble.told {
-        match (event, &failed) {
-            // This stands for a problem that may be told again, so no target has heard it.
-            (Event::Recovery, Some(run)) => inherit_alarm(ledger, Event::Failure, run, &[]),
-            (Event::Recovery, None) => {}
-            (Event::Failure, Some(run)) => inherit_alarm(ledger, event, run, &targets),
-            (Event::Missed, _) => inherit_alarm(ledger, event, missed, &targets),
-            _ => inherit_alarm(ledger, event, &recent, &targets),
-        }
+/// Puts the job in trouble. Otherwise any end of one of its runs would count as its recovery.
+fn take_over_health(ledger: &mut Ledger, job: JobId, trouble: &JobTrouble, guesses: &Guesses) {
+    if let Some(failed) = &guesses.failed {
+        ledger.health.inherit(job, JobHealth::inherited(undone_for(failed, 1), trouble.failures));
+    }
+    if !trouble.told.contains(&Event::Missed) {
+        return;
+    }
+    if let Some(skip) = &guesses.behind_hung_run {
+        ledger.health.fail(job, undone_for(skip, 0));
+    } else if guesses.failed.is_none() {
+        // With a failure, the job is in trouble already, and for a real time.
+        ledger.health.fail(job, undone_for(&guesses.recent, 0));
     }
 }
 
-/// A count of 0 stands for no due time.
+/// Gives each reported event a run for its reminders. Level 6 does not know who has heard it, so all of today's targets count.
+fn take_over_alarm(ledger: &mut Ledger, job: JobId, trouble: &JobTrouble, guesses: &Guesses) {
+    let targets = ledger.notifications().rule_for(job).map(|rule| rule.to).unwrap_or_default();
+    for &event in &trouble.told {
+        let known_run = match event {
+            Event::Failure => guesses.failed.as_ref(),
+            Event::Missed => guesses.behind_hung_run.as_ref(),
+            Event::Late | Event::LongRunning | Event::Overdue => None,
+            // In `told`, this means that the job has got other targets, which have not heard of its failure yet.
+            Event::Recovery => {
+                if let Some(failed) = &guesses.failed {
+                    inherit_alarm(ledger, Event::Failure, failed, &[]);
+                }
+                continue;
+            }
+        };
+        inherit_alarm(ledger, event, known_run.unwrap_or(&guesses.recent), &targets);
+    }
+}
+
+/// With a count of 0, it keeps the job in trouble, but no message lists its guessed time as undone.
 fn undone_for(run: &Run, count: u64) -> Undone {
     Undone { times: Times { count, ..Times::one(run.scheduled_at) }, verdict: Verdict::of_run(run), run: run.id, is_partial: false }
 }
@@ -94,38 +127,31 @@ fn take_over_backfills(ledger: &mut Ledger) {
     }
 }
 
-/// The steps that have ended were told, and so was the root if one of them has failed. None of them is judged again.
+/// Gives an open flow the round that it would have by now, so that no step is told twice.
 fn take_over_flow(ledger: &mut Ledger, id: RunId, flow: &Group) {
     let mut round = Round { has_run: flow.ends().any(|end| end.verdict().result.has_run()), ..Round::default() };
-    let mut first_failure = None;
-    for (member, step) in flow.members.iter().zip(0..) {
-        let Some(end) = member.end else { continue };
-        if step > 0 {
+    // Level 6 has told each later step at its end. It has told the root only if a step has failed.
+    for (member, step) in flow.members.iter().zip(0..).skip(1) {
+        if member.end.is_some() {
             round.judged.insert(step);
         }
-        if end.state.is_failure() {
-            round.judged.insert(0);
-            first_failure.get_or_insert(Verdict { step, ..member.verdict() });
-        }
+    }
+    let first_failure = flow.members.iter().zip(0..).find(|(member, _)| member.end.is_some_and(|end| end.state.is_failure()));
+    if first_failure.is_some() {
+        round.judged.insert(0);
     }
     ledger.flows.put_round(id, Arc::new(round));
-
-    // Level 6 has no trouble for a root whose targets have heard from its step.
-    if let Some(verdict) = first_failure
-        && let Ok(work) = Work::of_step(ledger, ledger.watermark, MemberId::of_step(id, 0), verdict, None)
-        && work.backfill().is_none()
-        && ledger.has_job(work.job())
-    {
-        ledger.health.fail(work.job(), work.undone());
+    if let Some((member, step)) = first_failure {
+        fail_root(ledger, id, Verdict { step, ..member.verdict() });
     }
 }
 
-/// Stands in for a row that only the database has.
-pub(super) fn failed_row(ledger: &Ledger, job: JobId, id: RunId, due: UnixMs) -> Run {
-    Run { finished_at: Some(due), ..blank(id, job, ledger.packed_job(job), Trigger::Schedule, due, RunState::Failed) }
-}
-
-/// Opens an alarm without a message, so that its reminders go on.
-pub(super) fn inherit_alarm(ledger: &mut Ledger, event: Event, run: &Run, heard_by: &[Box<str>]) {
-    ledger.alarms.inherit(ledger.watermark, event, &Report::of(run.clone()).with(Remark::Inherited), heard_by);
+/// The load has failed, and has the same targets as its root. Level 6 has then kept no trouble for the root, but level 7 shows it as
+/// failing.
+fn fail_root(ledger: &mut Ledger, flow: RunId, verdict: Verdict) {
+    let Ok(work) = Work::of_step(ledger, ledger.watermark, MemberId::of_step(flow, 0), verdict, None) else { return };
+    // The failure of a backfill is in its report, and a deleted job has no health.
+    if work.backfill().is_none() && ledger.has_job(work.job()) {
+        ledger.health.fail(work.job(), work.undone());
+    }
 }

@@ -1,7 +1,7 @@
 //! Sends messages about jobs.
 //!
-//! Two kinds of targets keep a state. PagerDuty has an incident for each job, so each of its messages is about one job. Healthchecks has one
-//! check for all its jobs, so its messages have the same subject, and arrive in order.
+//! Two kinds of targets keep a state. PagerDuty has an incident for each job, so each of its messages is about one job. Healthchecks has
+//! one check for all its jobs, so its messages have the same subject, and arrive in order.
 
 use std::sync::Arc;
 

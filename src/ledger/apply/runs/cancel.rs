@@ -1,4 +1,5 @@
-//! Takes runs back: for a cancellation, a pause or a deletion. A run that a worker has ends only when that worker confirms it (PROTOCOL B5).
+//! Takes runs back: for a cancellation, a pause or a deletion. A run that a worker has ends only when that worker confirms it (PROTOCOL
+//! B5).
 
 use std::sync::Arc;
 

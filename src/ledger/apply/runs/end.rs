@@ -34,7 +34,7 @@ pub(crate) fn close(ledger: &mut Ledger, turn: &mut Turn, run: &OpenRun, outcome
     let outcome = failure.as_ref().unwrap_or(outcome);
     let end = RunEnd { run, outcome, row: Arc::new(row_of(ledger, run, outcome)), sequel: &sequel };
 
-    // These still find the run among the open ones. The timer comes first, because the flow through which it is found may end here.
+    // First the parts that must still find the run among the open ones. The timer is found through the flow, which a skip can remove.
     timer_queues::run_ended(ledger, turn, &end);
     member_ended(ledger, turn, &end);
     backfill_results::run_ended(ledger, turn, &end);
@@ -43,6 +43,7 @@ pub(crate) fn close(ledger: &mut Ledger, turn: &mut Turn, run: &OpenRun, outcome
     }
     keep_used_parameters(ledger, run);
 
+    // Then the run becomes a row. Health still reads its facts, so those go last.
     remove_open(ledger, turn, run);
     add_row(ledger, turn, end.row.clone());
     health::run_ended(ledger, turn, &end);

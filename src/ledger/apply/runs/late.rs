@@ -1,15 +1,15 @@
 //! Corrects the row of a run that has ended (PROTOCOL F3).
 //!
-//! A worker is cut off during the 02:00 import, and the ledger closes the run as `lost`. At 02:30 the worker is back, and reports a success.
-//! Whatever the loss has caused and can still be undone is undone here: a retry or a resume that no worker has, and the trouble of the job.
+//! A worker is cut off during the 02:00 import, and the ledger closes the run as `lost`. At 02:30 the worker is back, and reports a
+//! success. `Aftermath` lists what the loss can have led to by then, and `take_late_success` has one step for each case.
+//!
 //! A row is also written again when its output arrives, so each step must bear a repetition.
 
 use std::sync::Arc;
 
 use crate::apply::run_end::Sequel;
 use crate::apply::turn::Turn;
-use crate::apply::{backfill_results, coverage, health};
-use crate::backfills::WorkEnd;
+use crate::apply::{coverage, health};
 use crate::command::Reply;
 use crate::groups::{End, MemberId};
 use crate::open_run::OpenRun;
@@ -64,54 +64,86 @@ fn devalue_success(ledger: &Ledger, row: &mut Run) {
     }
 }
 
+/// The state of the work when the success of its lost run arrives.
+enum Aftermath {
+    /// The run has a retry that no worker has got. That is needless now.
+    RetryWaits(Arc<OpenRun>),
+    /// A worker has the retry, and may have started it. Its end decides.
+    RetryAtWorker(Arc<OpenRun>),
+    /// Somebody has resumed the flow, and the new run of this member has not ended.
+    Resumed(MemberId),
+    /// Nothing has followed, so the loss may still be the result of the work.
+    Nothing,
+    /// Its member has this success already. The row was only written again.
+    Known,
+}
+
 /// Gives a late success to the flow, the retry and the health of its job. Returns the member whose newest result the run is.
 pub(crate) fn take_late_success(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, row: &Run) -> Option<MemberId> {
-    ledger.flows.note_success_before_repair(row, turn.values_of(row.id));
     let member = ledger.flows.member_of_row(row, ledger.level());
-    let retry = ledger.open_runs_of(row.job_id).find(|run| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry).cloned();
-    let is_news = match member {
-        Some(member) => ledger.flows.member(member).and_then(|member| member.last).is_some_and(|last| last.state != row.state),
-        None => true,
-    };
-
-    if let Some(retry) = &retry {
-        spare_retry(ledger, turn, at, row, member, retry);
-    } else if is_news && let Some(member) = member.filter(|member| ledger.flows.is_resumed(*member)) {
-        spare_resume(ledger, turn, at, row, member);
-        return Some(member);
-    }
-
+    let aftermath = aftermath_of(ledger, row, member);
     if ledger.level() < level::LATE_SUCCESSES {
-        // The success only keeps a later resume from repeating the step.
-        correct_ended_member(ledger, turn, row, member);
-    } else if retry.is_none() && is_news {
-        correct_ended_member(ledger, turn, row, member);
-        health::late_success(ledger, turn, at, Arc::new(row.clone()), member);
+        take_success_below_7(ledger, turn, at, row, member, aftermath);
+        return member;
+    }
+    // An open repair has a copy of the flow, which comes back if the repair never starts.
+    ledger.flows.note_success_before_repair(row, turn.values_of(row.id));
+    match aftermath {
+        Aftermath::RetryWaits(retry) => {
+            count_unless_retry_starts(ledger, turn, row, member, &retry);
+            spare_retry(ledger, turn, at, &retry);
+        }
+        // The values of two tries of a part would be mixed with those of its siblings.
+        Aftermath::RetryAtWorker(retry) if ledger.is_part(retry.id) => {}
+        // A cancellation can still take the retry back.
+        Aftermath::RetryAtWorker(retry) => count_unless_retry_starts(ledger, turn, row, member, &retry),
+        Aftermath::Resumed(member) => spare_resume(ledger, turn, at, row, member),
+        Aftermath::Nothing => {
+            correct_ended_member(ledger, turn, row, member);
+            health::late_success(ledger, turn, at, Arc::new(row.clone()), member);
+        }
+        Aftermath::Known => {}
     }
     member
 }
 
-/// Drops the retry of the lost run, unless a worker has it.
-fn spare_retry(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, row: &Run, member: Option<MemberId>, retry: &OpenRun) {
-    // Even a retry at a worker may never start, and then this success counts. But the values of two tries of a part would be mixed.
-    let is_part_at_worker = retry.assigned.is_some() && ledger.is_part(retry.id);
-    if ledger.level() >= level::LATE_SUCCESSES && !is_part_at_worker {
-        if ledger.retries.row_before(retry.id).is_some() {
-            ledger.retries.set_row_before(retry.id, Arc::new(row.clone()));
-        }
-        if let Some(member) = member {
-            ledger.flows.note_late_success(member, row, turn.values_of(row.id));
-        }
+fn aftermath_of(ledger: &Ledger, row: &Run, member: Option<MemberId>) -> Aftermath {
+    if let Some(retry) = ledger.open_runs_of(row.job_id).find(|run| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry) {
+        return if retry.assigned.is_none() { Aftermath::RetryWaits(retry.clone()) } else { Aftermath::RetryAtWorker(retry.clone()) };
     }
-    if retry.assigned.is_some() {
-        return;
+    // Without a flow, only health can tell a repetition.
+    let Some(member) = member else { return Aftermath::Nothing };
+    let last_attempt = ledger.flows.member(member).and_then(|member| member.last);
+    if last_attempt.is_none_or(|last| last.state == row.state) {
+        Aftermath::Known
+    } else if ledger.flows.is_resumed(member) {
+        Aftermath::Resumed(member)
+    } else {
+        Aftermath::Nothing
     }
-    end_run(ledger, turn, retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at), Sequel::TakenBack);
-    // A backfill has just counted that skip as a failure. With a flow, it counts only the end of that.
-    if ledger.membership(retry.id).is_none() {
-        let success = WorkEnd { id: retry.id, job: retry.job, due: retry.scheduled_at, is_success: true, started_at: None, at };
-        backfill_results::note_result(ledger, turn, success);
+}
+
+/// At those levels, the success only drops a waiting retry, and keeps a later resume from repeating the step.
+fn take_success_below_7(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, row: &Run, member: Option<MemberId>, aftermath: Aftermath) {
+    if let Aftermath::RetryWaits(retry) = aftermath {
+        spare_retry(ledger, turn, at, &retry);
     }
+    correct_ended_member(ledger, turn, row, member);
+}
+
+/// A retry that never starts leaves the attempt before it (PROTOCOL K1). So this puts the success in that place, for health and flow.
+fn count_unless_retry_starts(ledger: &mut Ledger, turn: &Turn, row: &Run, member: Option<MemberId>, retry: &OpenRun) {
+    // A part has no such row, because health judges only its fan-out.
+    if ledger.retries.row_before(retry.id).is_some() {
+        ledger.retries.set_row_before(retry.id, Arc::new(row.clone()));
+    }
+    if let Some(member) = member {
+        ledger.flows.note_late_success(member, row, turn.values_of(row.id));
+    }
+}
+
+fn spare_retry(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, retry: &OpenRun) {
+    end_run(ledger, turn, retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at), Sequel::Spared);
 }
 
 /// A resume was to repeat the lost member. Unless its new run is under way, that needs no command any more.
@@ -133,6 +165,7 @@ pub(crate) fn spared(at: UnixMs, success: End) -> Outcome {
     Outcome { error: Some("the lost attempt before it has succeeded".into()), ..Outcome::unstarted(RunState::Succeeded, reason, at) }
 }
 
+/// The steps after the member have had their turns by its loss, and stay as they are. But a resume will not run it again.
 fn correct_ended_member(ledger: &mut Ledger, turn: &Turn, row: &Run, member: Option<MemberId>) {
     if let Some(id) = member
         && ledger.flows.member(id).is_some_and(|member| member.end.is_some())

@@ -27,8 +27,7 @@ pub(super) fn member_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
         if is_skipped_whole(ledger, end, flow.flow) {
             if !ledger.is_spread(run.id) {
                 // Nothing of the flow has a row, so it is as if the fire had been skipped.
-                ledger.flows.forget_seat(run.id);
-                facts::forget_flow(ledger, flow.flow);
+                facts::forget_unstarted_flow(ledger, run.id, flow.flow);
                 return;
             }
             stop_group(ledger, turn, outcome.finished_at, flow, RunState::Skipped, Reason::Upstream);

@@ -2,7 +2,6 @@
 
 use crate::apply::run_end::{Retry, Sequel};
 use crate::apply::turn::Turn;
-use crate::kind::OnPause;
 use crate::open_run::OpenRun;
 use crate::packed::PackedJob;
 use crate::state::Ledger;
@@ -87,7 +86,7 @@ fn job_for_retry<'a>(ledger: &'a Ledger, run: &OpenRun, outcome: &Outcome) -> Op
     if mutation::is(Mutation::RetriesPaused) {
         return Some(job);
     }
-    if ledger.is_paused(job, outcome.finished_at) && ledger.kind_of(run).on_pause() == OnPause::Skip {
+    if ledger.is_paused(job, outcome.finished_at) && !ledger.kind_of(run).opens_in_pause() {
         return None;
     }
     Some(job)
@@ -120,7 +119,7 @@ fn counts_as_failure(ledger: &Ledger, run: &OpenRun, outcome: &Outcome) -> bool 
     let has_surely_ended = run.dies_with_lease() || matches!(outcome.reason, Some(Reason::Drained | Reason::WorkerRestarted));
     let is_unwanted = match run.recalled {
         None => false,
-        // The pause is over, or `job_for_retry` would have objected.
+        // `job_for_retry` has decided about the pause: it is over, or this kind of run outlasts it.
         Some(Reason::Paused) => ledger.level() < level::RETRIES_AFTER_PAUSES,
         Some(_) => true,
     };
