@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use chrono_flow_model::text::shell::flag;
-use chrono_flow_model::{ErrorDetail, Flow, JobId, JobSpec, Occurrence, RunState, Stage, Step, WorkerId};
+use chrono_flow_model::{Flow, JobId, JobSpec, Occurrence, RunState, Stage, Step, WorkerId};
 
 use chrono_flow_model::text::lists::some_of;
 
@@ -67,7 +67,7 @@ impl Obstacle {
         let failed = later.iter().filter_map(|step| step.run.as_ref()).filter(|run| run.state == RunState::Failed && run.error.is_some());
         failed.take(STEPS_READ_MAX).find_map(|run| {
             let step = job(run.job_id)?;
-            let parameter = ErrorDetail::parse(run.error.as_deref()).refusal(step.declared(), &run.parameters)?.name;
+            let parameter = step.declared().refusal_in(run.error.as_deref(), &run.parameters)?.name;
             Some(Obstacle::ValueRefused { step: step.name.into(), parameter })
         })
     }

@@ -4,7 +4,7 @@ use chrono_flow_interface::{EngineError, FlowError};
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::jobs::parameters::Refusal;
 use chrono_flow_model::text::visible;
-use chrono_flow_model::{Edge, ErrorCode, ErrorDetail, Flow, JobId, JobSpec, On, Reason, Run, RunState, Values};
+use chrono_flow_model::{Edge, ErrorCode, Flow, JobId, JobSpec, On, Reason, Run, RunState, Values};
 
 use super::shared::EngineState;
 
@@ -18,7 +18,7 @@ impl EngineState {
         let ledger = self.shared.ledger();
         let refusal = |run: &Run| {
             let job = ledger.job(run.job_id).filter(|job| job.revision == run.job_revision)?;
-            let refusal = ErrorDetail::parse(run.error.as_deref()).refusal(job.spec.declared(), &run.parameters)?;
+            let refusal = job.spec.declared().refusal_in(run.error.as_deref(), &run.parameters)?;
             let cause = format!("{refusal}. A resume would change nothing for this step");
             let advice = "Name the earlier step that writes the value in `from`, or change the rule";
             Some(FlowError::new(ErrorCode::ValueRefused, cause, advice).about(vec![job.spec.name.into()]))

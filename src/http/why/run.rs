@@ -58,7 +58,7 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
 
 /// A resume would bring the same value again.
 fn advise_on_value(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
-    if let Some(Refusal { name, .. }) = ErrorDetail::parse(run.error.as_deref()).refusal(spec.declared(), &run.parameters) {
+    if let Some(Refusal { name, .. }) = spec.declared().refusal_in(run.error.as_deref(), &run.parameters) {
         explanation.advice.push(if run.flow.as_ref().is_some_and(|place| place.step > 0) {
             format!("Let an earlier step write a valid `{name}`, and repeat it: `chrono-flow run repeat {} --from JOB`.", run.id)
         } else {

@@ -4,8 +4,7 @@
 //! it, and workers of release 3 write it too. The server of an HTTP job contributes only numbers to it.
 
 use super::response::{FINAL_NOTE, UnexpectedStatus};
-use crate::jobs::parameters::{Parameters, Refusal};
-use crate::{Outcome, RunState, Values};
+use crate::{Outcome, RunState};
 
 /// Stored runs and the reports of workers have no other sign that a run was a request.
 const REQUEST_MARK: &str = "HTTP ";
@@ -41,16 +40,10 @@ impl<'a> ErrorDetail<'a> {
         if state == RunState::Failed { self.response } else { None }
     }
 
-    /// The refusal that has kept a run with these values from starting, if its error is about one that the rules still make.
-    pub fn refusal(self, declared: Parameters, used: &Values) -> Option<Refusal> {
-        // Most runs have no error, and the check compiles patterns.
-        if self.text.is_empty() {
-            return None;
-        }
-        let refusal = declared.check(used).err()?;
+    /// Whether the error says that the value of this parameter is missing or wrong.
+    pub(crate) fn refuses_parameter(self, name: &str) -> bool {
         // The text of a `Refusal` begins like this.
-        let words = format!("the parameter `{}`", refusal.name);
-        self.text.contains(&words).then_some(refusal)
+        self.text.contains(&format!("the parameter `{name}`"))
     }
 }
 
@@ -124,17 +117,6 @@ mod tests {
         assert!(detail.is_final && detail.is_of_request);
         assert_eq!(detail.unexpected_status(RunState::Failed).map(|response| response.status), Some(410));
         assert_eq!(detail.unexpected_status(RunState::TimedOut), None);
-    }
-
-    #[test]
-    fn a_refusal_reads_back() {
-        let job = serde_json::json!({"name": "a", "command": "c", "parameters": {"day": {"required": true}}});
-        let spec: crate::JobSpec = serde_json::from_value(job).unwrap();
-        let refusal = spec.declared().check(&Values::default()).unwrap_err();
-        let read = |error: Option<&str>| ErrorDetail::parse(error).refusal(spec.declared(), &Values::default());
-        assert_eq!(read(Some(&refusal.to_string())), Some(refusal));
-        assert_eq!(read(Some("the parameter `other` needs a value")), None);
-        assert_eq!(read(None), None);
     }
 
     proptest! {

@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 
 use crate::input::{encoding, words};
 use crate::text::visible;
-use crate::{Misfit, Values, form, limits};
+use crate::{ErrorDetail, Misfit, Values, form, limits};
 
 pub use rule::{ParameterRule, ParameterType};
 
@@ -89,6 +89,16 @@ impl<'a> Parameters<'a> {
             }
             Ok(())
         }
+    }
+
+    /// The refusal that has kept a run with these values from starting, if its `error` is about one that the rules still make.
+    pub fn refusal_in(self, error: Option<&str>, used: &Values) -> Option<Refusal> {
+        // Most runs have no error, and the check compiles patterns.
+        if error.is_none_or(str::is_empty) {
+            return None;
+        }
+        let refusal = self.check(used).err()?;
+        ErrorDetail::parse(error).refuses_parameter(&refusal.name).then_some(refusal)
     }
 
     /// Checks the rules themselves, and the defaults.

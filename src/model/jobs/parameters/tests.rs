@@ -111,3 +111,14 @@ proptest! {
         prop_assert!(!is_valid || !allows(&rule, &[before, after].join("/")));
     }
 }
+
+#[test]
+fn a_refusal_reads_back() {
+    let job = json!({"name": "a", "command": "c", "parameters": {"day": {"required": true}}});
+    let spec: JobSpec = serde_json::from_value(job).unwrap();
+    let refusal = spec.declared().check(&Values::default()).unwrap_err();
+    let read = |error: Option<&str>| spec.declared().refusal_in(error, &Values::default());
+    assert_eq!(read(Some(&refusal.to_string())), Some(refusal));
+    assert_eq!(read(Some("the parameter `other` needs a value")), None);
+    assert_eq!(read(None), None);
+}
