@@ -30,7 +30,7 @@ pub struct Problem {
 
 impl Problem {
     pub fn new(code: ErrorCode, detail: impl Into<String>) -> Problem {
-        Problem::with_status(status_of(code), code.name(), detail.into())
+        Problem::with_status(http_status(code.status()), code.name(), detail.into())
     }
 
     fn with_status(status: StatusCode, code: &'static str, detail: String) -> Problem {
@@ -194,7 +194,7 @@ impl From<FlowError> for Problem {
         let code = error.known_code();
         let status = match code {
             _ if error.field.is_some() => StatusCode::UNPROCESSABLE_ENTITY,
-            Some(code) => status_of(code),
+            Some(code) => http_status(code.status_in_flow_error()),
             None => StatusCode::CONFLICT,
         };
         let mut problem = Problem::with_status(status, error.code, error.to_string());
@@ -216,8 +216,8 @@ impl From<ScheduleError> for Problem {
     }
 }
 
-fn status_of(code: ErrorCode) -> StatusCode {
-    StatusCode::from_u16(code.status()).expect("the status of each code has three digits")
+fn http_status(number: u16) -> StatusCode {
+    StatusCode::from_u16(number).expect("the status of each code has three digits")
 }
 
 #[cfg(test)]
@@ -244,6 +244,18 @@ mod tests {
         assert_eq!(outcome(EngineError::NoLeader("electing".into()).into()), (503, "no_leader", true));
         assert_eq!(outcome(EngineError::Busy("full".into()).into()), (503, "busy", true));
         assert_eq!(outcome(EngineError::Unavailable("worker".into()).into()), (503, "unavailable", true));
+    }
+
+    #[test]
+    fn a_flow_error_is_422_with_a_field_and_else_409_unless_it_has_one_of_five_codes() {
+        let not_found = ["no_flow", "no_such_calendar", "no_such_skip", "no_such_timer", "no_such_backfill"];
+        let conflicts = ["flow_open", "no_such_job", "no_such_lock", "no_such_step", "invalid_value", "forbidden", "busy", "made_up"];
+        for code in not_found.into_iter().chain(conflicts) {
+            let error = FlowError { code, ..FlowError::default() };
+            let status = if not_found.contains(&code) { 404 } else { 409 };
+            assert_eq!(outcome(error.clone().into()), (status, code, false));
+            assert_eq!(outcome(error.at("from").into()), (422, code, false));
+        }
     }
 
     #[test]

@@ -137,8 +137,7 @@ impl ErrorCode {
         name.parse().ok()
     }
 
-    /// The HTTP status. A `FlowError` that names a field has 422 instead: `no_such_calendar` is 404 for the calendar in the path of a
-    /// request, and 422 for the field `calendar` of a job.
+    /// The HTTP status, unless the code comes in a `FlowError`: see [`ErrorCode::status_in_flow_error`].
     pub fn status(self) -> u16 {
         use ErrorCode::*;
         match self {
@@ -166,6 +165,15 @@ impl ErrorCode {
             Internal => 500,
             NoLeader | Unavailable | NotReady | StoreUnavailable | StoreRefused | Busy | TooManyConnections | TooManyFollowers => 503,
         }
+    }
+
+    /// The HTTP status of a `FlowError` that names no field. With a field it is 422: `no_such_calendar` is 404 for the calendar in the
+    /// path of a request, and 422 for the field `calendar` of a job.
+    ///
+    /// The engine of another program can return any code in a `FlowError`, so these statuses must not change.
+    pub fn status_in_flow_error(self) -> u16 {
+        use ErrorCode::*;
+        if matches!(self, NoFlow | NoSuchCalendar | NoSuchSkip | NoSuchTimer | NoSuchBackfill) { 404 } else { 409 }
     }
 
     pub fn disclosure(self) -> Disclosure {

@@ -39,6 +39,7 @@ impl ClusterGuard<'_> {
         let is_shown = match trouble.audience() {
             Audience::AllTeams => true,
             Audience::InspectorsOfAll => false,
+            Audience::TeamsOfJobs if trouble.of_jobs.is_none() => true,
             Audience::TeamsOfJobs => return trouble.for_team(|job| self.for_flows().sees_name(job)),
             Audience::HolderOfToken => trouble.subject.as_deref() == self.caller.token.as_deref(),
             Audience::ViewersOfCalendar => self.for_calendars().sees_calendar(trouble.subject.as_ref()?),
