@@ -117,9 +117,10 @@ impl<Id, Word: AsRef<str>> RunColumns<Id, Word> {
 
 /// Replaces `@run_columns` in a query with the names of the columns.
 pub fn with_run_columns(query: &str) -> String {
-    // The quotes are for `trigger`, which is a keyword in SQLite.
-    let quoted: Vec<String> = NAMES.iter().map(|name| format!("\"{name}\"")).collect();
-    query.replace("@run_columns", &quoted.join(", "))
+    // `trigger` is a keyword in SQLite. The others get no quotes: SQLite reads an unknown quoted name as a string, so a misspelt column
+    // would not fail.
+    let names: Vec<&str> = NAMES.iter().map(|&name| if name == "trigger" { "\"trigger\"" } else { name }).collect();
+    query.replace("@run_columns", &names.join(", "))
 }
 
 /// Like `with_run_columns`, for a constant query. It builds the text only once.
