@@ -9,6 +9,7 @@ use crate::api::{Api, Ask};
 use crate::failure::Failure;
 use crate::many;
 use crate::screen::note;
+use chrono_flow_api::parameters::{COUNT, DRY_RUN, FOLDER, OWNER_OF_TARGET, PAUSE_ORIGIN, WITH_POLICY};
 use chrono_flow_api::views::calendars::{CalendarChanged, Exception};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
@@ -92,13 +93,13 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
         things.into_iter().filter(is_wanted).for_each(take);
         return Ok(());
     }
-    let query: Vec<(&str, String)> = folder.map(|folder| ("folder", folder.to_owned())).into_iter().collect();
+    let query: Vec<(&str, String)> = folder.map(|folder| (FOLDER.name, folder.to_owned())).into_iter().collect();
     if !kind.is_job() {
-        let path = format!("{}{}", kind.list, folder.map(|folder| format!("?folder={}", encode(folder))).unwrap_or_default());
+        let path = format!("{}{}", kind.list, folder.map(|folder| format!("?{FOLDER}={}", encode(folder))).unwrap_or_default());
         let with = |parameters: &str| format!("{path}{}{parameters}", if folder.is_some() { '&' } else { '?' });
         let whole = match kind.key {
-            "folder" => with("pause_origin=true&policy=true"),
-            "target" => with("owner=true"),
+            "folder" => with(&format!("{PAUSE_ORIGIN}=true&{WITH_POLICY}=true")),
+            "target" => with(&format!("{OWNER_OF_TARGET}=true")),
             _ => path.clone(),
         };
         let things = match api.get(whole) {
@@ -122,7 +123,7 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
 /// Adds what only the server knows: the runs that a changed calendar loses, and the moves and skips of the first changed jobs.
 pub fn add_effects(api: &Api, plan: &mut Changes, now: UnixMs) {
     for step in plan.steps.iter_mut().filter(|step| step.kind.key == CALENDAR && step.action == Action::Change) {
-        let ask = Ask::send("PUT", step.kind.path(&step.name) + "?dry_run=true", Some(step.fields.clone().into()));
+        let ask = Ask::send("PUT", format!("{}?{DRY_RUN}=true", step.kind.path(&step.name)), Some(step.fields.clone().into()));
         step.effects = match api.call(&ask.repeatable()).and_then(|answer| answer.read()) {
             Ok(CalendarChanged { skipped, kept, renumbered, has_more, .. }) => effects(&skipped, &kept, &renumbered, has_more),
             Err(failure) => vec![format!("The server does not say whether runs get lost: {failure}")],
@@ -138,7 +139,7 @@ pub fn add_effects(api: &Api, plan: &mut Changes, now: UnixMs) {
 fn marks(api: &Api, job_id: JobId, now: UnixMs) -> Result<Marks, Failure> {
     let (mut marks, skips) = (Marks::default(), api.get(format!("/jobs/{job_id}/skips"))?.read::<Vec<SkipOrder>>()?);
     marks.skips.extend(skips.into_iter().map(|skip| (skip.at, skip)));
-    for Exception { at, moved_to, cause, .. } in api.get(format!("/jobs/{job_id}/next?count={RUNS_READ}"))?.read::<Next>()?.exceptions {
+    for Exception { at, moved_to, cause, .. } in api.get(format!("/jobs/{job_id}/next?{COUNT}={RUNS_READ}"))?.read::<Next>()?.exceptions {
         if let Some(to) = moved_to.filter(|to| at.min(*to) <= now) {
             marks.add(&Move { job_id, job_name: String::new(), from: at, to, cause }.into());
         }

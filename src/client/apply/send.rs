@@ -10,6 +10,7 @@ use crate::api::{Api, Ask};
 use crate::failure::{Failure, Problem};
 use crate::screen::{note, warn};
 use crate::{job_fields, many};
+use chrono_flow_api::parameters::{FORCE_JOB, FROM_FILE};
 use chrono_flow_api::views::calendars::CalendarChanged;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
@@ -62,7 +63,7 @@ pub fn turn(api: &Api, steps: &[&Step], is_forced: bool, hear: Hear) {
     }
     // Only this refusal is overruled: `force` would also delete a job that others depend on.
     let send = |api: &Api, step: &&Step| match one(api, step, "") {
-        Err(refusal) if is_forced && refusal.is(ErrorCode::HasTimers) => one(api, step, "?force=true"),
+        Err(refusal) if is_forced && refusal.is(ErrorCode::HasTimers) => one(api, step, &format!("?{FORCE_JOB}=true")),
         outcome => outcome,
     };
     many::each(api, &steps[done..], send, |index, outcome| hear(done + index, outcome));
@@ -128,7 +129,7 @@ fn one(api: &Api, step: &Step, query: &str) -> Result<u64, Failure> {
         Action::Create if has_revision => Ask::send("PUT", path, body()).header("if-none-match", "*"),
         Action::Change if has_revision => Ask::send("PUT", path, body()).header("if-match", revision),
         _ if let Some(patch) = step.patch_beside_pause() => Ask::send("PATCH", path, Some(patch)),
-        _ if step.kind.key == "folder" => Ask::send("PUT", path + "?from_file=true", body()),
+        _ if step.kind.key == "folder" => Ask::send("PUT", format!("{path}?{FROM_FILE}=true"), body()),
         Action::Create | Action::Change => Ask::send("PUT", path, body()),
     };
     let answer = match api.call(&ask.idempotent()) {

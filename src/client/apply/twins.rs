@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::api::Api;
+use chrono_flow_api::parameters::{FOLDER, LIMIT};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_documents::plan::Changes;
 use chrono_flow_model::input::tree::FilePosition;
@@ -50,7 +51,7 @@ fn does_same_work(old: &JobSpec, new: &JobSpec) -> bool {
 
 /// The first page of the jobs directly in a folder. It is only for a warning, so an error counts as none.
 fn jobs_in(api: &Api, folder: &str) -> Vec<JobSpec> {
-    let within = if folder.is_empty() { String::new() } else { format!("&folder={}", encode(folder)) };
-    let page = api.get(format!("/jobs?limit={}{within}", limits::PAGE_ROWS_MAX)).and_then(|page| page.read::<Vec<Value>>());
+    let within = if folder.is_empty() { String::new() } else { format!("&{FOLDER}={}", encode(folder)) };
+    let page = api.get(format!("/jobs?{LIMIT}={}{within}", limits::PAGE_ROWS_MAX)).and_then(|page| page.read::<Vec<Value>>());
     page.iter().flatten().filter_map(|job| JobSpec::deserialize(job).ok()).filter(|job| split(&job.name).0 == folder).collect()
 }

@@ -5,6 +5,7 @@ use crate::commands::find_job::Found;
 use crate::commands::runs::find::{Meant, Which, meant};
 use crate::failure::Failure;
 use crate::screen::Screen;
+use chrono_flow_api::parameters::LIMIT;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
 use chrono_flow_model::{Cause, OccurrenceResult};
 
@@ -22,7 +23,7 @@ pub(super) fn look_up(api: &Api, screen: &Screen, typed: &str) -> Result<String,
 /// A job means its last occurrence, and not its last run. If a step had no run last night, that would be the one of an earlier day.
 fn run_of_last_occurrence(api: &Api, screen: &Screen, found: &Found) -> Result<String, Failure> {
     let last = found.last_occurrence(api).map_err(Failure::or_server_is_older)?;
-    let newest_first: Vec<OccurrenceSummary> = api.get(format!("/jobs/{}/occurrences?limit={COMPARED_MAX}", found.job.id))?.read()?;
+    let newest_first: Vec<OccurrenceSummary> = api.get(format!("/jobs/{}/occurrences?{LIMIT}={COMPARED_MAX}", found.job.id))?.read()?;
     if let Some(done) = &last
         && done.result == OccurrenceResult::Done
         && let Some(undone) = undone_time_of_schedule(&newest_first)
