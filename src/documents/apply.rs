@@ -18,6 +18,9 @@ pub trait Server {
     type Error;
 
     /// Whether a step that [`Server::put`] has not tried blocks later steps, as a failed one does.
+    ///
+    /// Say that the pause of a folder stays untried. With `true`, the user sees an error for each job that needs this pause, and nothing
+    /// is pruned. With `false`, the untried step causes no further error, so `skips` or a real failure must stop the later steps.
     const UNTRIED_STEP_BLOCKS: bool;
 
     /// Whether to list a kind even if no document and no job names an object of it.

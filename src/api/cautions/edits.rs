@@ -94,13 +94,11 @@ pub(super) fn new_edge<'a>(repair: Repair<'a>, today: &JobFlow) -> Option<Cautio
 
 /// A step has moved to another flow, or has got a schedule. If `mail` has its own schedule today, a resume and that both send it.
 pub(super) fn moved_step<'a>(repair: Repair<'a>, today: &JobFlow) -> Option<Caution<'a>> {
-    // `today` can be the flow of the root or that of the step. Either way, it has only one of the two.
-    let is_in_today = |job: JobId| today.steps.iter().any(|step| step.job_id == Some(job));
-    let has_root = is_in_today(repair.flow.steps.first()?.job_id?);
+    let root = repair.flow.steps.first()?.job_id?;
     for (_, step) in repair.steps_to_run() {
         let Some(job) = step.job_id else { continue };
         let was_deleted = step.run.as_ref().is_some_and(|run| run.reason == Some(Reason::Deleted));
-        if is_in_today(job) == has_root || was_deleted {
+        if !are_in_different_flows(today, root, job) || was_deleted {
             continue;
         }
         let text = format!(
@@ -111,6 +109,13 @@ pub(super) fn moved_step<'a>(repair: Repair<'a>, today: &JobFlow) -> Option<Caut
         return Some(Caution { text, start: None });
     }
     None
+}
+
+/// `today` can be the flow of the root or that of the step. If `mail` has left the flow of `extract`, either flow has only one of the two.
+/// A flow that has neither says nothing about them.
+fn are_in_different_flows(today: &JobFlow, root: JobId, step: JobId) -> bool {
+    let is_in_today = |job: JobId| today.steps.iter().any(|member| member.job_id == Some(job));
+    is_in_today(root) != is_in_today(step)
 }
 
 /// A half done fan-out has become a plain job. 5 of the 8 parts of `load` have succeeded, and its one command now loads all 8.

@@ -53,6 +53,8 @@ impl Server for ByHttp<'_> {
     type Response = u64;
     type Error = Failure;
 
+    /// A step stays untried only after another has failed to reach the server. The user sees that error and the number of untried steps,
+    /// and no further error for the steps that need them.
     const UNTRIED_STEP_BLOCKS: bool = false;
 
     fn always_lists(&self, kind: &Kind) -> bool {

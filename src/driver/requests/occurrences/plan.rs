@@ -9,7 +9,7 @@ use crate::requests::flows::refusals::{Subject, refusal};
 use crate::requests::old_defaults;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::occurrences::live::Today;
-use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
+use chrono_flow_engine::query::occurrences::repair::{Objection, Planner, new_flow_id};
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_interface::{EngineError, RepairPlan, Requester};
 use chrono_flow_ledger::Request;
@@ -98,7 +98,7 @@ async fn note_later_flow(reader: &mut Reader<'_>, family: &mut Family) -> Result
 /// The client has lost the answer, and sends its request again (PROTOCOL A3). The plan only names the flow that the first one began.
 fn plan_of_repeated_request(family: &Family, root: &Occurrence, run: RunId, request: Request) -> RepairPlan {
     // A whole repeat has begun a flow of its own, and a later one may count by now.
-    let own_flow = RunId::at(root.due_at, request.id.as_u128());
+    let own_flow = new_flow_id(root, request);
     let has_own_flow = family.runs.iter().any(|run| flow_of(run) == Some(own_flow));
     RepairPlan {
         run,

@@ -71,7 +71,8 @@ impl LastStep<'_> {
         let (flow, state) = match after.group(place.id) {
             Some(open) if open.ended_at.is_none() => return None,
             Some(kept) => (kept, kept.state()),
-            // The ledger forgets a flow when it succeeds.
+            // The ledger forgets a flow that has succeeded. It also forgets a repair from the history that never started (`flow_ended`).
+            // This arm does not tell them apart, and counts both as a success.
             None => (old?, RunState::Succeeded),
         };
 

@@ -60,6 +60,8 @@ impl Server for ByGuard {
     type Response = Saved;
     type Error = Problem;
 
+    /// A step stays untried when `APPLYING_MAX` is over, although none may have failed. The page shows the steps that need it as failed,
+    /// with the reason.
     const UNTRIED_STEP_BLOCKS: bool = true;
 
     /// The plan warns if the change of a job breaks a hook.

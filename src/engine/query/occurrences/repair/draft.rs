@@ -5,7 +5,7 @@ use std::sync::Arc;
 use chrono_flow_ledger::{End, Group, Member, RepairAction, Request, Selection};
 use chrono_flow_model::occurrences::history::has_steps;
 use chrono_flow_model::runs::timer::KEY_ENTRY;
-use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Values};
+use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunId, RunState, Values};
 
 use super::plan::Objection;
 use super::planner::{Origin, Planner};
@@ -47,6 +47,11 @@ impl Step<'_> {
     /// Whether the repair runs or marks it.
     pub fn is_selected(self) -> bool {
         self.selection.is_selected()
+    }
+
+    /// Whether it has a result in this flow. No step of a new flow has one.
+    pub fn has_ended(self) -> bool {
+        self.member.end.is_some()
     }
 
     pub fn is_final(self) -> bool {
@@ -91,8 +96,7 @@ impl Draft {
 impl Planner<'_> {
     pub(super) fn draft(&self, mut action: RepairAction, request: Request) -> Result<Draft, Objection> {
         let continued = if action == self.whole_repeat() { None } else { self.root.flow_id };
-        // A request that arrives twice gets the same id (PROTOCOL A3).
-        let id = continued.unwrap_or(RunId::at(self.root.due_at, request.id.as_u128()));
+        let id = continued.unwrap_or(new_flow_id(self.root, request));
 
         let (source, flow) = if let Some(kept) = self.ledger.group(id) {
             (Source::Ledger, Group::clone(kept))
@@ -195,6 +199,11 @@ impl Planner<'_> {
             !is_default || (self.root.is_manual && has_reached_later_step(name, value))
         });
     }
+}
+
+/// The id of the flow that a repair begins if it continues none. A request that arrives twice gets the same id (PROTOCOL A3).
+pub fn new_flow_id(root: &Occurrence, request: Request) -> RunId {
+    RunId::at(root.due_at, request.id.as_u128())
 }
 
 /// The named steps, and all on a path between two of them. A repeat of only `extract` and `mail` also runs `load`, because `mail`

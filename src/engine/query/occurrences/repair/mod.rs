@@ -30,6 +30,7 @@ use chrono_flow_ledger::{PastFlow, Repair, RepairAction, Request};
 use chrono_flow_model::{RepairRequest, Run};
 
 pub use checks::drained_after_failure;
+pub use draft::new_flow_id;
 use draft::{Draft, Source};
 pub use plan::{Objection, RepairPlan};
 pub use planner::Planner;

@@ -23,6 +23,13 @@ struct OldParameters {
     gone: Vec<String>,
 }
 
+impl OldParameters {
+    fn mark_all_as_gone(&mut self) {
+        let known = std::mem::take(&mut self.known);
+        self.gone.extend(known.into_keys());
+    }
+}
+
 impl Planner<'_> {
     pub(super) fn past_flow(&self, draft: &Draft) -> Result<PastFlow, Objection> {
         let undone = self.family.occurrences.iter().filter(|occurrence| occurrence.verdict().leaves_timer_undone());
@@ -40,10 +47,9 @@ impl Planner<'_> {
         })
     }
 
-    /// None in a new flow, whose steps have not ended.
+    /// None in a new flow. In a whole repeat, the history has a run of `load`, but that run belongs to the old flow.
     fn run_in_flow(&self, step: Step<'_>) -> Option<&Run> {
-        step.member.end?;
-        self.counted_run(step.job())
+        if step.has_ended() { self.counted_run(step.job()) } else { None }
     }
 
     /// The parts of each fan-out that has not succeeded, by step. A repair needs them to keep those that are done.
@@ -87,8 +93,9 @@ impl Planner<'_> {
         for step in draft.steps().skip(1) {
             let Some(run) = self.run_in_flow(step) else { continue };
             let mut old = self.old_parameters(&draft.flow, step.member, run);
+            // `load` got `ROWS=5`, and then `extract` ran again alone. It may have written `ROWS=7`, so 5 can't stand in for its value.
             if self.has_newer_ancestor(draft, step, run) {
-                old.gone.extend(std::mem::take(&mut old.known).into_keys());
+                old.mark_all_as_gone();
             }
             self.check_none_is_gone(draft, step, old.gone)?;
             if !old.known.is_empty() {

@@ -15,14 +15,18 @@ use super::repeat::{Extent, Repeat};
 /// Two people get the same alert, and both paste its command. The first repeat has succeeded when the second arrives.
 pub(super) fn refuse_second_repair(repeat: &Repeat) -> Result<(), Failure> {
     let Some(repaired) = repaired_work_that_would_run_again(repeat) else { return Ok(()) };
-    let named = repeat.work.named.as_ref();
-    // The advice for unknown work has `--unknown`, and may name a root that has succeeded.
-    let means_to_repair = repeat.accepts_unknown || named.is_some_and(|run| run.state != RunState::Succeeded);
-    let names_the_repair = named.is_some_and(|run| run.id == repaired.run_id);
-    if means_to_repair && !names_the_repair {
+    // The refusal tells the user to name this run, so that must pass.
+    let names_the_repair = repeat.work.named.as_ref().is_some_and(|run| run.id == repaired.run_id);
+    if takes_work_for_undone(repeat) && !names_the_repair {
         return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", repaired.run_id)));
     }
     Ok(())
+}
+
+/// Whether the command shows that the user does not know of the repair: it names a run without success, such as the failed 02:00 import.
+/// `--unknown` shows that too. The advice for unknown work has this flag, and may name a root that has succeeded.
+fn takes_work_for_undone(repeat: &Repeat) -> bool {
+    repeat.accepts_unknown || repeat.work.named.as_ref().is_some_and(|run| run.state != RunState::Succeeded)
 }
 
 /// The second reader of the alert can also type the name of the job, or a root that has succeeded. But so does somebody who wants the
