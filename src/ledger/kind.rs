@@ -159,6 +159,8 @@ impl RunKind {
     }
 
     /// Whether a new fire with `overlap: replace` stops this run. A clean-up must finish.
+    ///
+    /// A waiting manual run replaces like a fire. A step or a part that replaces another one goes by `competes_by_overlap`.
     pub fn is_replaced_by_fire(self) -> bool {
         match self.role {
             RunRole::Alone | RunRole::Root | RunRole::Step => self.origin.is_replaced_by_fire(),

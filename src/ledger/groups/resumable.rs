@@ -25,6 +25,7 @@ impl FlowState {
     pub(crate) fn newer_flow(&self, id: RunId, flow: &Group) -> Option<RunId> {
         let has_run = |id: RunId, flow: &Group| self.ended_in(id) > 0 || flow.ends().any(|end| end.verdict().result.has_run());
         let started = self.at(flow.job(), flow.scheduled_at, flow.key()).filter(|(other, flow)| has_run(*other, flow));
+        // The index of the log orders them without a clock. Flows from below level 7 have none, and go by their ends.
         let (newest, _) = started.max_by_key(|(other, flow)| (self.ended_in(*other), flow.ended_at))?;
         if newest == id { None } else { Some(newest) }
     }

@@ -5,7 +5,7 @@
 //! Only `ends` and `clock` call this one, and only below level 7.
 //!
 //! Each job has a `JobTrouble`, which turns the end of a run into events. The root of a flow also reports for its later steps: their
-//! failure at once, and its success only when the flow has succeeded.
+//! failure at once, and its success only when the flow has succeeded. `JobTrouble::run` is then the id of that flow.
 
 use std::sync::Arc;
 

@@ -69,8 +69,6 @@ pub(crate) fn judge_lost_work(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, 
             continue;
         }
         let mut work = Work { root, is_partial, is_overtaken, ..Work::of(Arc::new(run), verdict, at) };
-        // It gets one message whatever `after_failures` says, like a repair of an old time.
-        work.is_repair = is_overtaken;
         if is_manual {
             work.origin = RunOrigin::Manual;
         }

@@ -165,8 +165,8 @@ fn may_have_unseen_success(ledger: &Ledger, work: &Work) -> bool {
 /// Takes work that `overlap` has skipped or stopped. That is normal, unless no work of the job gets to its end for long.
 fn give_way(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) {
     match work.origin {
-        // No later fire does the work of a repair.
-        _ if work.is_repair => fail(ledger, work, Event::Missed),
+        // No later fire does the work of a repair, or that of an old time.
+        _ if work.is_repair || work.is_overtaken => fail(ledger, work, Event::Missed),
         RunOrigin::Backfill(_) => {}
         RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Timer => {
             if count_skip(ledger, work, oldest_open) {
@@ -185,7 +185,7 @@ fn count_skip(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) -> 
         }
         _ => None,
     };
-    // If the root was skipped, count the skip once, on the root.
+    // A step with a blame has given way only because its flow has, as when the root was skipped. That counts once, on the root.
     let counted_job = if work.blame.is_some() { work.root } else { work.job() };
     if counted_job == work.job() {
         let since = match oldest_open {

@@ -25,7 +25,7 @@ pub(super) struct Work {
     pub origin: RunOrigin,
     /// A resume, a repeat or a mark has done it again.
     pub is_repair: bool,
-    /// A later occurrence was done before this work began.
+    /// A later occurrence was done before this repair began, or before this work of a lost ledger was judged.
     pub is_overtaken: bool,
     /// The key of its timer or delivery.
     pub key: Option<Arc<str>>,
@@ -100,10 +100,10 @@ impl Work {
         self.run.scheduled_at
     }
 
-    /// Whether it ran when it was due or asked for. Repairs and backfills are for times in the past.
+    /// Whether it ran when it was due or asked for. Repairs, backfills and overtaken work are for times in the past.
     pub fn is_live(&self) -> bool {
         match self.origin {
-            RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Timer => !self.is_repair,
+            RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Timer => !self.is_repair && !self.is_overtaken,
             RunOrigin::Backfill(_) => false,
         }
     }

@@ -191,7 +191,8 @@ fn note_for_later_runs(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, row: &R
 /// The row of a recorded retry or step comes without its backfill. So every backfill counts that can have started it.
 fn may_be_of_backfill(ledger: &Ledger, row: &Run) -> bool {
     let can_have_started_it = |backfill: &Backfill| {
-        let has_time = (backfill.from..backfill.until).contains(&row.scheduled_at) && row.started_at >= Some(backfill.created_at);
+        let has_time =
+            (backfill.from..backfill.until).contains(&row.scheduled_at) && row.started_at.is_some_and(|at| at >= backfill.created_at);
         has_time && (backfill.job_id == row.job_id || ledger.later_steps(backfill.job_id).contains(&row.job_id))
     };
     row.is_backfill() || (ledger.backfills().any(can_have_started_it) && !ledger.is_of_schedule(row))

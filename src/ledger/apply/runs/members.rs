@@ -21,6 +21,7 @@ pub(super) fn member_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
         note_worker_of_flow(ledger, run);
     }
 
+    // A launch opens the first root. The group releases all other runs, also the root of a repair.
     let has_opened_flow = !ledger.is_released(run.id);
     if has_opened_flow {
         ledger.flows.set_parameters(flow, ledger.parameters.get(&run.id).cloned());

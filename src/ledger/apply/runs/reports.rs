@@ -17,7 +17,8 @@ pub(crate) fn close_reported(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, r
     for closing in runs {
         closed_at.push(close_one(ledger, turn, at, closing));
     }
-    // A report can come long after the end. The turn of the next members comes only now.
+    // Each end has marked its group with its own time. But a report can come an hour after that, and the next members get their turn only
+    // now. Otherwise they would have waited for that hour by `wait_max_s`.
     for time in turn.unsettled.values_mut() {
         *time = at;
     }
