@@ -118,7 +118,7 @@ impl<'a> Occurrences<'a> {
         let stands_by =
             |id: &RunId| self.ledger.backfill_of(*id).is_some() && self.ledger.open.get(id).is_some_and(|run| self.ledger.stands_by(run));
         let run = runs.find(|run| !stands_by(run)).map(RunId::instant);
-        // A manual flow can begin in the middle, beside those of the real root. Flows are in the order of their ids, so the first is oldest.
+        // A manual flow can begin in the middle, beside those of the real root. Flows are in the order of their ids, oldest first.
         let roots = (self.ledger.flows.has_open_groups()).then(|| [root, self.ledger.graph().root_of(job)]).into_iter().flatten();
         run.into_iter().chain(roots.filter_map(|root| Some(self.ledger.flows_of(root).next()?.1.scheduled_at))).min()
     }
