@@ -115,6 +115,8 @@ pub const LATE_FAILURES: u32 = 8;
 pub const MARKED_IMPORTS: u32 = 8;
 /// A job that moves to another folder gets a second record in the audit, with its new name.
 pub const AUDITED_MOVES: u32 = 8;
+/// `repair`: it follows today's edges, waits for its turn, and is dropped if other work makes it doubtful meanwhile.
+pub const QUEUED_REPAIRS: u32 = 8;
 
 /// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade
 /// a cluster and go back.

@@ -1,0 +1,118 @@
+//! The request and the answer of `POST /jobs/{id}/repairs`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Date, JobId, OccurrenceResult, RunId, UnixMs};
+
+use super::doubt::Doubt;
+
+/// One request repairs at most this many occurrences.
+pub const REPAIRS_MAX: usize = 1_000;
+/// Above this many undone occurrences, `all` needs `since`.
+pub const ALL_WITHOUT_SINCE_MAX: usize = 100;
+
+/// Selects the work to repair. With nothing named, it is the newest due time, or for a job without a schedule its newest occurrence.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(example = serde_json::json!({"dry_run": true}))]
+pub struct RepairJob {
+    /// Due times, or dates such as `2026-12-31`. A date means the undone occurrences of that day.
+    #[serde(default)]
+    pub when: Vec<String>,
+    /// Runs. Each names the occurrence that it belongs to.
+    #[serde(default)]
+    pub run: Vec<RunId>,
+    /// Keys of timers or deliveries. Each names the newest occurrence with that key.
+    #[serde(default)]
+    pub key: Vec<String>,
+    /// Takes each undone occurrence, and leaves out those in doubt. Above 100, it needs `since`.
+    #[serde(default)]
+    pub all: bool,
+    /// With `all`: only those that were due at or after this time.
+    #[serde(default)]
+    pub since: Option<UnixMs>,
+    /// The name of a step. In work that is not done, it runs again with all steps after it.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = crate::limits::NAME_CHARS_MAX))]
+    pub from: Option<String>,
+    /// Runs the job and all steps after it, even if the work is done.
+    #[serde(default)]
+    pub again: bool,
+    /// Overrides the doubts about the occurrences that `when`, `run` or `key` name.
+    #[serde(default)]
+    pub force: bool,
+    /// Only plans. Nothing starts.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// The plan for each selected occurrence.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Repairs {
+    /// The oldest comes first.
+    pub occurrences: Vec<OccurrenceRepair>,
+}
+
+/// The plan for one occurrence.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct OccurrenceRepair {
+    /// The root of the flow. If the caller may not see that, the job of the request.
+    pub job_id: JobId,
+    /// The name of that job.
+    pub job_name: String,
+    /// When the work was due.
+    pub due_at: UnixMs,
+    /// The day that the work is for, as in `CHRONO_FLOW_DATE`.
+    pub date: Option<Date>,
+    /// The key of its timer or delivery. null: it has none.
+    pub key: Option<String>,
+    /// A run that names exactly this occurrence in `run` of a request.
+    pub run_id: RunId,
+    /// The result before the repair.
+    pub result: OccurrenceResult,
+    /// What the request does about it.
+    pub state: RepairState,
+    /// The steps that run, as far as the caller may see them. Handlers are listed only if the repair is about them.
+    pub run: Vec<String>,
+    /// The steps whose work is kept, as far as the caller may see them.
+    pub keep: Vec<String>,
+    /// The flow that has the runs of the repair. Set if it has `started`, or is `open` in a flow.
+    pub flow_id: Option<RunId>,
+    /// The doubts. With `force`, those that were overridden.
+    pub doubts: Vec<Doubt>,
+    /// If it is `refused`: the cause.
+    pub refusal: Option<RepairRefusal>,
+}
+
+/// What a request does about one occurrence.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RepairState {
+    /// Its repair can start, and has not.
+    Planned,
+    /// Its repair has started, or waits for its turn.
+    Started,
+    /// Nothing starts, because no work is left.
+    Done,
+    /// Nothing starts, because the work or a repair of it is still going on.
+    Open,
+    /// Nothing starts, because of a doubt.
+    InDoubt,
+    /// Nothing starts, and `force` does not change that.
+    Refused,
+}
+
+/// The reason why an occurrence can't be repaired now.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RepairRefusal {
+    /// One of the codes of errors.
+    pub code: String,
+    /// The cause and the remedy, for people.
+    pub text: String,
+}
+
+impl Repairs {
+    pub fn in_state(&self, state: RepairState) -> impl Iterator<Item = &OccurrenceRepair> {
+        self.occurrences.iter().filter(move |it| it.state == state)
+    }
+}
