@@ -223,6 +223,9 @@ pub struct JobSpec {
     pub worker_selector: BTreeMap<String, String>,
     /// For a root: run all its steps on the worker that has run the root.
     pub same_worker: bool,
+    /// For a step with `on: failure`, `flow_failure` or `flow_end`: whether it takes back the work before it. true: after a failure, that
+    /// work is rolled back, and a repair runs it again. false: that work stays. null: unknown, so a repair asks.
+    pub undoes: Option<bool>,
     /// What happens to a run if its worker does not respond.
     pub on_worker_lost: OnWorkerLost,
     /// How many seconds a worker may be silent before its runs count as lost. A process that can't be killed keeps its run open this long.
@@ -291,6 +294,7 @@ impl Default for JobSpec {
             start_deadline_s: limits::START_DEADLINE_S_DEFAULT,
             worker_selector: BTreeMap::new(),
             same_worker: false,
+            undoes: None,
             on_worker_lost: OnWorkerLost::default(),
             lost_after_s: limits::LOST_AFTER_S_DEFAULT,
             starts_at: None,

@@ -71,7 +71,7 @@ json_with_fields! {
     name schedule at after time_zone calendar when_closed business_days command shell exec http container stdin;
     is_enabled description labels env user working_dir memory_max_bytes cpu_max processes_max timeout_s kill_grace_s success_exit_codes
     idle_exit_codes retry overlap queue_max needs locks priority wait_max_s fan_out catch_up catch_up_window_s catch_up_max
-    start_deadline_s worker_selector same_worker on_worker_lost lost_after_s starts_at ends_at jitter_s notify max_output_bytes
+    start_deadline_s worker_selector same_worker undoes on_worker_lost lost_after_s starts_at ends_at jitter_s notify max_output_bytes
     ignore_warnings
 }
 
