@@ -8,8 +8,13 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::runs::verdict::Concern;
+use crate::schedule::{JobFires, LocalClock};
 use crate::text::shell::{flag, operand};
-use crate::{Date, RunId};
+use crate::time::DAY_MS;
+use crate::{Cause, Date, Job, JobId, Occurrence, RunId, Times, UnixMs, Verdict};
+
+use super::repairs::ALL_WITHOUT_SINCE_MAX;
 
 /// A command to paste.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
@@ -29,12 +34,48 @@ pub enum Work {
     Run(RunId),
     /// All that are not done.
     All,
+    /// All that are not done, and were due at or after this time.
+    Since(UnixMs),
+}
+
+impl Work {
+    /// Names one occurrence: by its day if that is exact, and otherwise by its run. `root` is today's root of its flow, if the reader
+    /// may see that.
+    pub fn of(it: &Occurrence, root: Option<&Job>) -> Work {
+        let fire = it.moved_from.unwrap_or(it.due_at);
+        match (root, it.date) {
+            (Some(root), Some(date)) if !it.is_manual && day_selects(root, fire, it.verdict()) => Work::Day(date),
+            _ => Work::Run(it.run_id),
+        }
+    }
+
+    /// Names all undone work. Above a limit, `repair` wants to know since when.
+    pub fn all(undone: impl IntoIterator<Item = Times>) -> Work {
+        match undone.into_iter().reduce(Times::and) {
+            Some(times) if times.count > ALL_WITHOUT_SINCE_MAX as u64 => Work::Since(times.first),
+            _ => Work::All,
+        }
+    }
+}
+
+/// Whether a date selects the work for this fire of the schedule, and for no other. [`Work::of`] decides by this.
+pub fn day_selects(root: &Job, fire: UnixMs, verdict: Verdict) -> bool {
+    // A date leaves out work that somebody has cancelled or excused. A step that only followed its parent may be such work.
+    if !matches!(verdict.concern(), Concern::Failure | Concern::Missed) || verdict.cause == Some(Cause::Upstream) {
+        return false;
+    }
+    let Ok(fires) = JobFires::since_ever(root) else { return false };
+    let clock = LocalClock::of(&root.spec);
+    let before = fires.last_between(fire - 2 * DAY_MS, fire - 1, 1).pop();
+    let mut neighbors = before.into_iter().chain(fires.next_after(fire));
+    fires.has(fire) && neighbors.all(|other| clock.date(other) != clock.date(fire))
 }
 
 impl Advice {
     /// `job` is any step of the flow.
     pub fn repair(job: &str, work: Work) -> Advice {
-        Advice { case: "To repair it".into(), command: repair_command(job, work, "") }
+        let case = if matches!(work, Work::All | Work::Since(_)) { "To repair all that is not done" } else { "To repair it" };
+        Advice { case: case.into(), command: repair_command(job, work, "") }
     }
 
     pub fn force(job: &str, work: Work) -> Advice {
@@ -51,6 +92,23 @@ impl Advice {
     pub fn mark_done(run: RunId) -> Advice {
         Advice { case: "If the work is done".into(), command: format!("chrono-flow run mark-done {run} --reason 'done by hand'") }
     }
+
+    /// For times that were skipped together, which have one record for all.
+    pub fn backfill(root: JobId, first: UnixMs, last: UnixMs) -> Advice {
+        let command = format!("chrono-flow job backfill {root} --from {first} --until {}", last.plus_secs(1));
+        Advice { case: "To run these times".into(), command }
+    }
+
+    /// The same for times whose result is unknown. A backfill takes those only with `--only all`, which also runs work that is done.
+    pub fn backfill_unknown(root: JobId, first: UnixMs, last: UnixMs) -> Advice {
+        let command = format!("{} --only all", Advice::backfill(root, first, last).command);
+        Advice { case: "To run all these times, done or not".into(), command }
+    }
+
+    /// As a sentence, with the command marked as code.
+    pub fn in_prose(&self) -> String {
+        format!("{}: `{}`.", self.case, self.command)
+    }
 }
 
 impl fmt::Display for Advice {
@@ -65,6 +123,7 @@ fn repair_command(job: &str, work: Work, options: &str) -> String {
         Work::Day(date) => (format!(" {date}"), String::new()),
         Work::Run(run) => (String::new(), format!(" --run {run}")),
         Work::All => (String::new(), " --all".to_owned()),
+        Work::Since(first) => (String::new(), format!(" --all --since {first}")),
     };
     // After the `--` that such a name needs, no flag is read.
     if job.starts_with('-') {
@@ -76,6 +135,33 @@ fn repair_command(job: &str, work: Work, options: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{JobSpec, OccurrenceResult};
+
+    const FAILED: Verdict = Verdict::new(OccurrenceResult::Failed, Cause::Failed);
+
+    fn selects(schedule: &str, fire: &str, verdict: Verdict) -> bool {
+        let spec = JobSpec { time_zone: "Europe/Berlin".into(), ..JobSpec::new("a", schedule, "true") };
+        let at = UnixMs(1_790_000_000_000);
+        let root = Job { id: JobId(1), revision: 1, created_at: at, updated_at: at, effective_from: at, spec };
+        day_selects(&root, fire.parse().unwrap(), verdict)
+    }
+
+    #[test]
+    fn a_date_names_work_only_if_it_is_the_only_due_time_of_its_day() {
+        assert!(selects("0 2 * * *", "2026-01-05T02:00:00+01:00", FAILED));
+        assert!(selects("0 12 * * *", "2026-03-29T12:00:00+02:00", FAILED), "23 hours after the fire before");
+        assert!(!selects("0 0,23 * * *", "2026-01-05T00:00:00+01:00", FAILED));
+        assert!(!selects("0 0,23 * * *", "2026-01-05T23:00:00+01:00", FAILED));
+        assert!(!selects("0 3 * * *", "2026-01-05T02:00:00+01:00", FAILED), "the schedule was edited");
+    }
+
+    #[test]
+    fn a_date_does_not_name_work_that_was_left_out_on_request() {
+        use OccurrenceResult::{Excused, Incomplete, Missed};
+        for (result, cause) in [(Excused, Cause::Paused), (Incomplete, Cause::Requested), (Missed, Cause::Upstream)] {
+            assert!(!selects("0 2 * * *", "2026-01-05T02:00:00+01:00", Verdict::new(result, cause)), "{cause:?}");
+        }
+    }
 
     #[test]
     fn a_name_that_looks_like_a_flag_comes_after_the_options() {
