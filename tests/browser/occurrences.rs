@@ -73,7 +73,7 @@ fn nothing_is_green_after_a_failed_night_and_each_team_sees_its_part() {
     night.shows("/ui/jobs/1?days=7", &["<b>1</b> failed", cause], &["1 succeeded", ">Done<"]);
     night.shows("/ui/jobs/3", &["It did not run, because an earlier step was not done."], &["state succeeded"]);
     night.shows(&night.page(""), &["Repeat for ", "Mark as done…", "Run again for now", "Resume the flow"], &["button primary"]);
-    night.shows(&night.why(&night.root), &["Its step `night/load` failed.", r#""result":"failed""#, "run resume"], &["mark-done"]);
+    night.shows(&night.why(&night.root), &["Its step `night/load` failed.", r#""result":"failed""#, "chrono-flow repair"], &["mark-done"]);
 
     let token = json!({"name": "sales", "grants": [{"role": "viewer", "folder": "sales"}]}).to_string();
     let bearer = format!("Bearer {}", api.call("POST", "/tokens", &[], Some(&token)).expect(201)["token"].as_str().unwrap());
@@ -98,7 +98,7 @@ fn no_resume_is_offered_after_a_backfill_has_done_the_work() {
     ends_as(&api, &night.root, "done");
     night.shows(&night.page(""), &[r#"data-result="done""#, "Show the run that counts"], &["Resume", "Mark as done"]);
     for job in [&night.root, &night.load, &night.publish] {
-        night.shows(&night.why(job), &[r#""result":"done""#], &["run resume", "run repeat", "mark-done"]);
+        night.shows(&night.why(job), &[r#""result":"done""#], &["chrono-flow repair", "mark-done"]);
     }
     night.shows("/ui/", &["All is well", "<b>1</b> succeeded"], &["in a later step"]);
 }
@@ -114,7 +114,7 @@ fn a_mark_needs_a_reason_and_shows_as_such() {
     mark("reason=%3Ci%3Eby+hand");
     ends_as(&api, &night.root, "done");
     night.shows("/ui/jobs/2", &["Marked as done", "&lt;i&gt;by hand"], &["<i>"]);
-    night.shows(&night.why(&night.load), &["No command ran", "marked_done"], &["run logs", "run resume"]);
+    night.shows(&night.why(&night.load), &["No command ran", "marked_done"], &["run logs", "chrono-flow repair"]);
     night.shows("/ui/audit?action=mark_done", &[&format!("mark as done <a href=\"{}", night.page(""))], &[]);
 }
 
@@ -133,11 +133,11 @@ fn a_fan_out_that_a_pause_has_cut_short_gets_a_resume_and_no_backfill() {
     let occurrence = ends_as(&api, &job, "incomplete");
     let why = api.get(&format!("/jobs/1/explain?at={}", occurrence["due_at"].as_str().unwrap())).json();
     assert_eq!((&why["occurrence"], &why["backfill"]), (&occurrence, &Value::Null));
-    assert!(why["answer"].to_string().contains("It is incomplete") && why["advice"].to_string().contains("run resume"), "{why}");
+    assert!(why["answer"].to_string().contains("It is incomplete") && why["advice"].to_string().contains("chrono-flow repair"), "{why}");
 }
 
 #[test]
-fn a_pause_asks_before_it_drops_a_one_time_run_and_why_then_offers_a_repeat() {
+fn a_pause_asks_before_it_drops_a_one_time_run_and_why_then_offers_a_repair() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
@@ -149,7 +149,7 @@ fn a_pause_asks_before_it_drops_a_one_time_run_and_why_then_offers_a_repeat() {
     post(&api, server.address(), "do=pause&folder=a&sure=yes");
     ends_as(&api, &job, "excused");
     let page = api.get("/ui/why?job=1").text;
-    assert!(page.contains(">Excused<") && page.contains("run repeat") && !page.contains("chrono-flow job run"), "{page}");
+    assert!(page.contains(">Excused<") && page.contains("chrono-flow repair") && !page.contains("chrono-flow job run"), "{page}");
 }
 
 /// The classes of the cells in each row of the grid, from the whole flow on.

@@ -86,9 +86,9 @@ fn a_failed_step_is_one_message_for_each_target_and_shows_nothing_of_another_fol
     assert_eq!(titles(&api, "both", &both), ["b/hidden failed"]);
     assert_eq!(titles(&api, "owner", &owner), ["a/root failed"]);
     let text = owner.taken().remove(0).text;
-    assert!(text.contains("another folder failed") && text.contains("run resume"), "{text}");
+    assert!(text.contains("another folder failed") && text.contains("chrono-flow repair a/root --run"), "{text}");
     assert!(!text.contains("hidden") && !text.contains("private"), "{text}");
-    says(&api, &why(&last, &run), &["It was skipped, because `b/hidden` failed.", "run resume"]);
+    says(&api, &why(&last, &run), &["It was skipped, because `b/hidden` failed.", "repair b/last --run"]);
     says(&api, &why(&last, &alone), &["its root `a/root` by hand", "--flow"]);
 
     let token = send(&api, "POST", "/tokens", json!({"name": "a", "grants": [{"role": "viewer", "folder": "a"}]}));
@@ -137,7 +137,11 @@ fn a_fan_out_is_one_result_and_one_trace() {
     let job = api.create(json!({"name": "wide", "after": ["root"], "command": command, "fan_out": fan_out, "notify": {"to": ["ops"]}}));
     let run = start(&api, &root);
     let trace = id(&wait_flow(&api, &run, "failed")).replace('-', "");
-    says(&api, &why(&job, &run), &["It failed after", "2 of 1500 parts failed", "`failures_max` failures (1497 of 1500)", "run resume"]);
+    says(
+        &api,
+        &why(&job, &run),
+        &["It failed after", "2 of 1500 parts failed", "`failures_max` failures (1497 of 1500)", "repair wide --run"],
+    );
     let counts = ["job_failures{job_name=\"wide\"} 1", "parts_total{reason=\"halted\",state=\"skipped\"} 1497"];
     says(&api, "/metrics", &[counts[0], counts[1], "runs_total{reason=\"\",state=\"failed\"} 1", "run_duration_seconds_count 4"]);
     assert!(!api.get("/metrics").text.contains("last_success_timestamp_seconds{job_name=\"wide\"}"));

@@ -101,6 +101,6 @@ fn broken_invariant(ledger: &Ledger) -> Option<Trouble> {
     Some(
         trouble(TroubleCode::LedgerInconsistent, &format!("at {at}, the ledger was inconsistent: {what}"))
             .means("This is a bug. A flow of that time may hang, or lack a step or a message.")
-            .advise("Check the occurrences of that time, and repeat those that are not done. Please report it."),
+            .advise("Check the occurrences of that time, and repair those that are not done. Please report it."),
     )
 }

@@ -5,15 +5,15 @@ use url::form_urlencoded::byte_serialize;
 use uuid::Uuid;
 
 use chrono_flow_engine::absence;
-use chrono_flow_ledger::{About, Group, Ledger, Message, Remark};
-use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_ledger::{About, Ledger, Message, Remark};
 use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::occurrences::advice::{self, Advice};
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
 use chrono_flow_model::trouble::some_names;
 use chrono_flow_model::{
-    Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, On, Reason, Run, RunState, StepEdge, TargetKind, Trigger, UnixMs,
+    Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, On, Reason, Run, RunState, StepEdge, TargetKind, UnixMs,
 };
 use std::collections::BTreeSet;
 
@@ -87,14 +87,7 @@ impl Letter {
             self.text += &format!(" {MAY_BE_REPAIRED}");
         }
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
-            let advice = advice(ledger, run, self.occurrences.first(), may_be_repaired);
-            if advice.is_some() && self.occurrences.first().is_some_and(Work::has_days_of_backfill) {
-                self.text += &format!(
-                    " Each of these times needs its own repair. This has their runs: chrono-flow job history {}\nFor the time of this run:",
-                    ledger.graph().root_of(run.job_id)
-                );
-            }
-            self.text.extend(advice);
+            self.text.extend(next_step(ledger, run, self.occurrences.first()));
             self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         if self.is_good {
@@ -147,8 +140,8 @@ impl Letter {
                 if self.count == 1 {
                     self.title += ", but its flow is not done";
                 }
-                self.text +=
-                    &format!(" Steps after {} have not run. This names the repair: chrono-flow flow show {}", run.job_name, run.id);
+                let repair = Advice::repair(&run.job_name, advice::Work::Run(run.id));
+                self.text += &format!(" Steps after {} have not run. {repair}", run.job_name);
             }
         }
     }
@@ -168,94 +161,27 @@ impl Letter {
 }
 
 /// The next step for the reader. A message can wait, so this goes by the ledger as it is now.
-fn advice(ledger: &Ledger, run: &Run, work: Option<&Work>, may_be_repaired: bool) -> Option<String> {
+fn next_step(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> {
     if work.is_some_and(|work| work.without_run().is_some()) {
         return None;
     }
-    if let Some(Remark::Timers(root, _)) = work.and_then(|work| work.remark.as_ref()) {
-        let mut steps = ledger.later_steps(ledger.graph().root_of(run.job_id)).into_iter().filter_map(|step| ledger.job(step));
-        let may_undo = steps.any(|step| step.spec.after.iter().any(|edge| matches!(edge.on, On::Failure | On::FlowFailure | On::FlowEnd)));
-        let whole = if may_undo { " After a final step or a roll-back, a repeat also runs the steps that have succeeded." } else { "" };
-        return Some(format!(
-            "{whole} Those that may have run need a check, and --unknown. To run the others again: chrono-flow timer repeat {root}"
-        ));
+    let advice = work.and_then(|work| work.advice.as_ref());
+    if work.is_some_and(Work::is_about_several) {
+        return Some(format!(" {}", advice?));
     }
     if Overlaps::concerns(run) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
     }
+    let advice = advice?;
     if ledger.occurrences().is_repaired(run.job_id, run.scheduled_at) {
         return Some(" It has been repaired since.".to_owned());
     }
-    if work.is_some_and(|work| work.result == OccurrenceResult::Unknown) {
-        let repair = match run.skipped_from {
-            Some(first) => {
-                let until = run.scheduled_at.plus_secs(1);
-                format!("chrono-flow job backfill {} --from {first} --until {until} --only all", ledger.graph().root_of(run.job_id))
-            }
-            // Nobody knows whether it began a flow, so a repeat must say so.
-            None if run.trigger == Trigger::Manual && run.flow.is_none() && ledger.children_of(run.job_id).next().is_some() => {
-                format!("chrono-flow run repeat {} --from {} --unknown", run.id, run.job_id)
-            }
-            None => format!("chrono-flow run repeat {} --unknown", run.id),
-        };
-        // The targets of the root and of other steps get the same advice.
-        let shared =
-            if ledger.graph().is_step(run.job_id) { " One repair serves the whole flow, so see first whether it has had one." } else { "" };
-        return Some(format!(" Check its work.{shared} To run all of it again: {repair}"));
+    // A step can fail while other steps go on. Until they have ended, a repair starts nothing.
+    if ledger.occurrences().is_open_at(ledger.graph().root_of(run.job_id), run.scheduled_at) {
+        return Some(format!(" Work for this time is still going on, so wait for its end. {advice}"));
     }
-    let repeat = format!("chrono-flow run repeat {}{}", run.id, if may_be_repaired { " --unknown" } else { "" });
-    let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
-    match flow {
-        Some(id) if ledger.group(id).is_some_and(|flow| may_repeat_parts(ledger, flow)) => Some(format!(
-            " A resume from a fan-out also repeats its parts that have succeeded. Once all steps have ended, this names the repair that \
-             fits: chrono-flow flow show {}",
-            run.id
-        )),
-        Some(id) if ledger.group(id).is_some_and(|flow| may_undo_work(ledger, flow)) => Some(format!(
-            " Once all steps have ended, name the first one that must run again: chrono-flow run resume {} --from STEP",
-            run.id
-        )),
-        Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
-        None if ledger.level() < OCCURRENCES => None,
-        None if run.state.is_failure() && ledger.occurrences().is_open_at(run.job_id, run.scheduled_at) => {
-            Some(" A repair has begun.".to_owned())
-        }
-        None if run.state.is_failure() => {
-            // The steps before it have succeeded. The run in the message of a deadline can lack its flow.
-            let is_step = run.flow.as_ref().map_or(run.trigger == Trigger::After, |place| place.step > 0);
-            let from = if is_step { format!(" --from {}", run.job_id) } else { String::new() };
-            let whole = if !is_step && work.is_some_and(|work| work.is_of_later_step) {
-                " A repeat also runs the steps that have succeeded, unless you add `--from STEP`."
-            } else {
-                ""
-            };
-            Some(format!("{whole} To run it again for the same time: {repeat}{from}"))
-        }
-        None if !ending::is_missed(run) || ledger.graph().root_of(run.job_id) != run.job_id => None,
-        None => Some(match run.skipped_from {
-            Some(first) => format!(
-                " To run these times: chrono-flow job backfill {} --from {first} --until {}",
-                run.job_id,
-                run.scheduled_at.plus_secs(1)
-            ),
-            None => format!(" To run it for that time: {repeat}"),
-        }),
-    }
-}
-
-/// Whether a final step makes a resume name a step, and the obvious one is a fan-out that may be half done.
-fn may_repeat_parts(ledger: &Ledger, flow: &Group) -> bool {
-    let mut left = flow.members.iter().filter(|step| !step.has_succeeded());
-    flow.members.iter().any(|step| step.stage().is_final())
-        && left.any(|step| ledger.job(step.job).is_some_and(|job| job.spec.fan_out.is_some()))
-}
-
-/// Whether a final step, or the roll-back of a failed fan-out, can undo work that a plain resume would keep.
-fn may_undo_work(ledger: &Ledger, flow: &Group) -> bool {
-    let edges = flow.members.iter().flat_map(|step| &step.after).filter(|edge| edge.on == On::Failure);
-    let mut failed = edges.filter_map(|edge| flow.members.get(edge.step as usize)).filter(|step| !step.has_succeeded());
-    flow.members.iter().any(|step| step.stage().is_final())
-        || failed.any(|step| ledger.job(step.job).is_some_and(|job| job.spec.fan_out.is_some()))
+    let check = if work?.result == OccurrenceResult::Unknown { " Check its work." } else { "" };
+    Some(format!("{check} {advice}"))
 }
 
 pub fn letter(message: &Message, background: &Background) -> Letter {

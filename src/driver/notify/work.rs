@@ -4,9 +4,10 @@ use serde::Serialize;
 
 use chrono_flow_engine::query::occurrences::deadlines;
 use chrono_flow_ledger::{Detail, Ledger, Remark, TimerCount};
+use chrono_flow_model::occurrences::advice::{self, Advice};
 use chrono_flow_model::schedule::{Due, LocalClock};
 use chrono_flow_model::text::cut;
-use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, UnixMs};
+use chrono_flow_model::{Cause, Date, JobSpec, OccurrenceResult, Run, RunState, Times, Trigger, UnixMs};
 
 /// The text has this many characters of each parameter, and of the description. Webhooks get all.
 const VALUE_CHARS_MAX: usize = 100;
@@ -31,9 +32,9 @@ pub struct Work {
     pub timers: Option<TimerCount>,
     #[serde(skip)]
     pub(super) remark: Option<Remark>,
-    /// Whether the result has its cause in a step after the job.
+    /// The command that gets the work done, if any is left.
     #[serde(skip)]
-    pub(super) is_of_later_step: bool,
+    pub(super) advice: Option<Advice>,
     /// The day and the parameters, as sentences. Each begins with a blank. For a deadline, the whole text.
     #[serde(skip)]
     facts: String,
@@ -87,7 +88,7 @@ impl Work {
             deadline: judged.map(|judged| judged.day.deadline),
             timers: if let Some(Remark::Timers(_, count)) = &detail.remark { Some(count.clone()) } else { None },
             remark: detail.remark.clone(),
-            is_of_later_step: detail.verdict.step > 0,
+            advice: advise(ledger, run, detail, clock.date(origin)),
             facts: judged.map_or(facts, |judged| deadlines::in_words(ledger, judged, clock)),
             reminder: reminder(detail, clock).unwrap_or_default(),
         }
@@ -112,9 +113,9 @@ impl Work {
         self.without_run().map_or(digest + &of_run + &self.facts, str::to_owned) + &self.reminder
     }
 
-    /// Whether it is the report of a backfill with several times that are not done.
-    pub(super) fn has_days_of_backfill(&self) -> bool {
-        matches!(self.remark, Some(Remark::Backfill { .. })) && self.not_done.len() > 1
+    /// Whether its run is only an example: in a digest of timers, and in the report of a backfill that has left several times undone.
+    pub(super) fn is_about_several(&self) -> bool {
+        matches!(self.remark, Some(Remark::Timers(..) | Remark::Backfill { count: 2.., .. }))
     }
 
     pub(super) fn is_notice(&self) -> bool {
@@ -125,6 +126,41 @@ impl Work {
     pub(super) fn paragraph(&self) -> Option<String> {
         Some(format!("\n\n{}", cut(self.description.as_ref()?, DESCRIPTION_CHARS_MAX)))
     }
+}
+
+/// `date` is the day that the work is for.
+fn advise(ledger: &Ledger, run: &Run, detail: &Detail, date: Date) -> Option<Advice> {
+    let name = ledger.packed_job(run.job_id)?.head().name;
+    let root = ledger.job(ledger.graph().root_of(run.job_id))?;
+    match &detail.remark {
+        Some(Remark::Timers(..)) => {
+            let health = ledger.occurrences().whole_health(run.job_id).unwrap_or_default();
+            return Some(Advice::repair(name, advice::Work::all(health.left())));
+        }
+        Some(Remark::Backfill { count: count @ 2.., times }) => {
+            let undone = Times { first: *times.iter().min()?, last: *times.iter().max()?, count: *count };
+            return Some(Advice::repair(name, advice::Work::all([undone])));
+        }
+        // The run of such a message is a stand-in, which the history does not have.
+        Some(Remark::Deadline(judged)) if judged.work.run.is_none() => return None,
+        _ => {}
+    }
+
+    let verdict = detail.verdict;
+    if verdict.result == OccurrenceResult::Open || !verdict.has_work_left() {
+        return None;
+    }
+    match run.skipped_from {
+        // A backfill takes unknown times only with `--only all`, which would run them again for a second reader.
+        Some(_) if verdict.result == OccurrenceResult::Unknown => return Some(Advice::repair(name, advice::Work::Run(run.id))),
+        Some(first) => return Some(Advice::backfill(root.id, first, run.scheduled_at)),
+        None => {}
+    }
+    let is_of_schedule = detail.key.is_none() && run.trigger != Trigger::Manual;
+    if is_of_schedule && advice::day_selects(&root, detail.moved_from.unwrap_or(run.scheduled_at), verdict) {
+        return Some(Advice::repair(name, advice::Work::Day(date)));
+    }
+    Some(Advice::repair(name, advice::Work::Run(run.id)))
 }
 
 fn digest_in_words(TimerCount { count, new, keys }: &TimerCount) -> String {

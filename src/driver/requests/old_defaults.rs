@@ -169,7 +169,7 @@ pub async fn of_backfill(inner: &EngineState, ledger: &Ledger, root: &Job, first
         if let Some(edited) = Edited::read(inner, ledger, job, first, until).await.filter(|it| !it.changed(None).is_empty()) {
             let name = ledger.name_for(root.id, &edited.job.spec.name);
             return Some(format!(
-                "An edit has changed a default of {name} since {first}. The backfill gets today's. `chrono-flow run repeat` keeps the old one."
+                "An edit has changed a default of {name} since {first}. The backfill gets today's. `chrono-flow repair` keeps the old one."
             ));
         }
     }

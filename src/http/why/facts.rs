@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::{TimerQueueView, TimerView};
 use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::occurrences::repairs::OccurrenceRepair;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
 use chrono_flow_model::time::MINUTE_MS;
 use chrono_flow_model::{
-    AuditRecord, CalendarRevision, Job, JobFlow, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, RunId, Trigger, UnixMs,
-    WorkerInfo,
+    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Policy, Reason, Run, Times, Trigger, UnixMs, WorkerInfo,
 };
 
 /// The caller begins with [`Facts::new`], and adds the other facts where they matter.
@@ -43,13 +42,10 @@ pub struct Facts {
     pub flow: Option<Flow>,
     /// The first part of the job in that flow that is queued.
     pub queued_part: Option<Run>,
-    /// The flow of the last backfill for the instant.
-    pub backfilled_flow: Option<Flow>,
-    /// The obstacles to a resume of these two flows, by their ids.
-    pub obstacles: Vec<(RunId, Obstacle)>,
-    pub lacks_values: LacksValues,
-    /// Today's steps, if there is a flow.
-    pub today: JobFlow,
+    /// Today's root of the job's flow, if the caller may see it.
+    pub root_job: Option<Job>,
+    /// The dry run of a repair, if work is left and the caller may ask for one.
+    pub repair: Option<OccurrenceRepair>,
     /// Whether the role of the caller allows no repair.
     pub needs_operator: bool,
     /// The last flow of a root before the instant.
@@ -66,16 +62,6 @@ pub struct Facts {
     pub timers: Timers,
 }
 
-/// The repeats that would be refused, because the values of earlier steps are gone or have changed.
-#[derive(Default)]
-pub struct LacksValues {
-    /// That from the step that has failed.
-    pub from: bool,
-    pub rest: bool,
-    /// The fan-out whose good parts have had other values.
-    pub changed_for: Option<String>,
-}
-
 /// The facts about the timers and deliveries of a job.
 #[derive(Default)]
 pub struct Timers {
@@ -86,6 +72,8 @@ pub struct Timers {
     pub has_others: bool,
     /// The number that have ended with work left.
     pub undone: u64,
+    /// The due times of all the job's work that is left, with that of its schedule.
+    pub left: Vec<Times>,
 }
 
 /// The facts from the agenda of a job.

@@ -18,5 +18,5 @@ mod run;
 mod timers;
 
 pub use explain::explain;
-pub use facts::{Facts, LacksValues, Present, Timers, job_of};
-pub use occurrence::is_worth_resuming;
+pub use facts::{Facts, Present, Timers, job_of};
+pub use occurrence::{is_worth_resuming, run_to_repair};

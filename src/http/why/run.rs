@@ -56,11 +56,11 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     }
 }
 
-/// A resume would bring the same value again.
+/// A plain repair would bring the same value again.
 fn advise_on_value(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
     if let Some(Refusal { name, .. }) = spec.declared().refusal_in(run.error.as_deref(), &run.parameters) {
         explanation.advice.push(if run.flow.as_ref().is_some_and(|place| place.step > 0) {
-            format!("Let an earlier step write a valid `{name}`, and repeat it: `chrono-flow run repeat {} --from JOB`.", run.id)
+            format!("Let an earlier step write a valid `{name}`. Then name that step in `--from` of the repair.")
         } else {
             format!("To give a valid value: `chrono-flow job run {} -p {}=VALUE`.", operand(&spec.name), operand(&name))
         });

@@ -2,13 +2,14 @@
 
 use chrono_flow_api::views::jobs::timers::{TimerDelay, TimerDelayKind, TimerState};
 use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{JobId, Trigger};
 
 use super::facts::{Facts, Timers};
 
 pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
-    let Timers { queue, waiting, has_others, undone } = &facts.timers;
+    let Timers { queue, waiting, has_others, undone, left } = &facts.timers;
     let Some(job) = facts.records.first().map(|record| record.id) else { return };
     if let Some(key) = explanation.run.as_ref().and_then(|run| run.key.as_ref()) {
         explanation.evidence.push(format!("It belongs to the timer or delivery `{key}`."));
@@ -26,7 +27,7 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
         match &queue.waits_for {
             Some(delay) => {
                 explanation.answer += &format!(" {}", queue.in_words());
-                let advice = advice(facts, job, delay).filter(|advice| !explanation.advice.contains(advice));
+                let advice = way_to_start(facts, job, delay).filter(|advice| !explanation.advice.contains(advice));
                 explanation.advice.extend(advice);
             }
             None => explanation.evidence.push(queue.in_words()),
@@ -36,16 +37,13 @@ pub fn explain_timers(facts: &Facts, explanation: &mut Explanation) {
     if *undone > 0 {
         let noun = if *undone == 1 { "timer or delivery is" } else { "timers or deliveries are" };
         explanation.answer += &format!(" In all, {undone} {noun} not done.");
-        let root = if facts.today.steps.is_empty() { Some(job) } else { facts.today.steps[0].job_id };
-        let root = root.map_or("ROOT".to_owned(), |id| id.to_string());
-        explanation.advice.push(format!("To repeat those that have failed or were missed: `chrono-flow timer repeat {root}`."));
-        if facts.flow.as_ref().is_some_and(|flow| flow.has_run_final_step() || flow.rolled_back_fan_out().is_some()) {
-            explanation.advice.push("After a final step or a roll-back, that also runs the work that has succeeded.".to_owned());
+        if let Some(present) = &facts.present {
+            explanation.advice.push(Advice::repair(&present.job.spec.name, Work::all(left.iter().copied())).in_prose());
         }
     }
 }
 
-fn advice(facts: &Facts, job: JobId, delay: &TimerDelay) -> Option<String> {
+fn way_to_start(facts: &Facts, job: JobId, delay: &TimerDelay) -> Option<String> {
     Some(match delay.kind.known()? {
         TimerDelayKind::Hold => "Admins can end the hold: `chrono-flow cluster resume`.".to_owned(),
         TimerDelayKind::Pause => match &facts.paused_by {

@@ -99,12 +99,6 @@ impl Advice {
         Advice { case: "To run these times".into(), command }
     }
 
-    /// The same for times whose result is unknown. A backfill takes those only with `--only all`, which also runs work that is done.
-    pub fn backfill_unknown(root: JobId, first: UnixMs, last: UnixMs) -> Advice {
-        let command = format!("{} --only all", Advice::backfill(root, first, last).command);
-        Advice { case: "To run all these times, done or not".into(), command }
-    }
-
     /// As a sentence, with the command marked as code.
     pub fn in_prose(&self) -> String {
         format!("{}: `{}`.", self.case, self.command)

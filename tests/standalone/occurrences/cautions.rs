@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::advice::{advised, paste_twice};
 use super::site::{Site, assert_has, not_done, past_days};
 use crate::inbox::Manner;
 use crate::server::eventually;
@@ -17,7 +18,6 @@ pub fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
 #[track_caller]
 pub fn assert_all_warn(site: &Site, due: i64, warning: &str) {
     let run = site.run_id("list", due);
-    assert_has(&site.why("list", due)["advice"], warning);
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
     assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, warning);
 }
@@ -33,7 +33,6 @@ fn a_failed_step_may_bring_other_values_than_parts_have_had() {
     for (how, warns) in [("resume", true), ("repeat --rest", true), ("resume --from list", false)] {
         let (due, run) = fail(&site, &["list", "sum.1"]);
         assert_all_warn(&site, due, WARNING);
-        assert_has(&site.why("list", due)["advice"], &format!("run repeat {run} --from list"));
         assert_eq!(repair(&site, how, &run).contains(WARNING), warns, "{how}");
     }
 }
@@ -112,7 +111,7 @@ fn an_edit_has_put_a_new_root_before_failed_work() {
         site.clear("list", "fail");
         site.patch("list", json!({"after": ["fetch"], "schedule": null}));
         let run = site.run_id("list", due);
-        assert_has(&site.why("list", due)["advice"], WARNING);
+        assert_has(&site.why("list", due)["advice"], "backfill");
         for page in ["repair", "repeat"] {
             assert_has(site.admin.0.get(&format!("/ui/runs/{run}/{page}")).text, WARNING);
         }
@@ -153,16 +152,7 @@ fn a_resume_names_the_steps_that_a_pause_keeps_from_running() {
 }
 
 #[test]
-fn the_report_of_a_backfill_says_that_its_advice_is_for_one_time() {
-    let site = Site::new("{name: list, notify: {to: [ops]}}\n{name: send, after: [list]}");
-    let days = past_days(&site, "list", 1);
-    site.set("send", "fail");
-    site.backfill("list", &days, "missing");
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "Each of these times needs its own repair");
-}
-
-#[test]
-fn after_a_restore_a_message_says_that_its_repeat_runs_good_steps_again() {
+fn after_a_restore_the_repair_that_a_message_advises_keeps_the_good_steps() {
     let mut site = Site::new("{name: list}\n{name: send, after: [list]}");
     let away = site.target("away", "webhook");
     away.set(Manner::Answers(503));
@@ -172,11 +162,14 @@ fn after_a_restore_a_message_says_that_its_repeat_runs_good_steps_again() {
     site.restore_now();
     away.set(Manner::Answers(200));
     let message = eventually("the message comes", || away.taken().pop()).json();
-    assert_has(&message["data"]["text"], "also runs the steps that have succeeded");
+    let command = advised(&message["data"]["text"], "");
+    site.client().fails(&command, "from a backup");
+    paste_twice(&site, &format!("{command} --force"));
+    assert_eq!(["list", "send"].map(|step| site.done(step).len()), [1, 1]);
 }
 
 #[test]
-fn after_a_restore_why_advises_no_repeat_that_lacks_its_values() {
+fn after_a_restore_why_advises_a_repair_that_gets_its_values() {
     let mut site = Site::new(
         "{name: list}
          {name: sum, after: [list], fan_out: {shards: 2}}
@@ -187,11 +180,9 @@ fn after_a_restore_why_advises_no_repeat_that_lacks_its_values() {
     let due = site.fire_to("list", "failed");
     site.clear("sum.1", "fail");
     site.restore();
-    let advice = site.why("list", due)["advice"].to_string();
-    let command = format!("run repeat {} --unknown", site.run_id("list", due));
-    assert!(advice.contains(&command) && !advice.contains("--from") && !advice.contains("--rest"), "{advice}");
-
-    site.client().ok(&format!("{command} --wait"));
+    let advice = site.why("list", due)["advice"].clone();
+    assert_has(&advice, "no longer kept");
+    paste_twice(&site, &format!("{} --force", advised(&advice, "--from list")));
     assert_eq!(site.notes("send"), ["ann"]);
 }
 

@@ -3,6 +3,7 @@
 use rusqlite::Connection;
 use serde_json::{Value, json};
 
+use super::advice::{advised, paste_twice};
 use super::site::{DAY_MS, Site, assert_has};
 use crate::api::instant_ms;
 use crate::server::{eventually, now_ms, wait_until_ms};
@@ -126,7 +127,8 @@ fn a_deadline_after_a_restore_says_that_the_original_may_have_repaired_the_work(
     site.restore();
     set_soon(&site, &site.path("bill"), "bill");
     let told = site.hears("ops", &["bill overdue"]);
-    ["is from a backup", "--unknown"].into_iter().for_each(|part| assert_has(&told["text"], part));
+    assert_has(&told["text"], "is from a backup");
+    site.client().fails(&advised(&told["text"], ""), "from a backup");
 }
 
 #[test]
@@ -140,11 +142,11 @@ fn a_deadline_does_not_doubt_a_result_that_came_after_the_restore() {
     site.hears("ops", &["bill failure"]);
     set_soon(&site, &site.path("bill"), "bill");
     let told = site.hears("ops", &["bill overdue"]).to_string();
-    assert!(!told.contains("backup") && !told.contains("--unknown"), "{told}");
+    assert!(!told.contains("backup") && told.contains("chrono-flow repair bill"), "{told}");
 }
 
 #[test]
-fn the_deadline_of_a_step_advises_no_repeat_of_the_steps_before_it() {
+fn the_deadline_of_a_step_advises_a_repair_that_keeps_the_steps_before_it() {
     let mut site = Site::new(
         "{name: pay}
          {name: report, after: [pay], notify: {to: [ops]}}",
@@ -155,7 +157,9 @@ fn the_deadline_of_a_step_advises_no_repeat_of_the_steps_before_it() {
     site.restore();
     set_soon(&site, &site.path("report"), "report");
     let told = site.hears("ops", &["report overdue"]);
-    assert_has(&told["text"], &format!("--unknown --from {}", site.job("report")["id"]));
+    site.clear("report", "fail");
+    paste_twice(&site, &format!("{} --force", advised(&told["text"], "")));
+    assert_eq!(["pay", "report"].map(|step| site.done(step).len()), [1, 1]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::advice::{advised, paste_twice};
 use super::site::{NEVER, Site, assert_has, past_days};
 use crate::server::eventually;
 
@@ -13,12 +14,12 @@ fn after_the_roll_back_of_a_fan_out_all_advice_runs_all_its_parts() {
     site.clear("sum.1", "fail");
     let run = site.run_id("sum", due);
     let command = format!("run resume {run} --from sum");
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "--from STEP");
-    assert_has(&site.why("sum", due)["advice"], &command);
+    site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], ""), "may have undone");
+    let from_start = advised(&site.why("sum", due)["advice"], "--from sum");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
     assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
 
-    site.client().ok(&format!("{command} --wait"));
+    paste_twice(&site, &from_start);
     assert_eq!(["sum.0", "sum.1", "undo"].map(|command| site.started(command).len()), [2, 2, 1]);
 }
 
@@ -123,7 +124,7 @@ fn a_resume_gives_no_part_another_value_than_the_step_after_it() {
     site.ask("repeat", "list", due, json!({"only": "list"}), 202);
     site.ends("list", due, "failed");
     assert_eq!(site.ask("resume", "list", due, json!({}), 409)["code"], "values_changed");
-    assert_has(&site.why("list", due)["advice"], "written other values since some parts of `sum` succeeded");
+    assert_has(&site.why("list", due)["advice"], "written other values since some parts");
     site.ask("resume", "list", due, json!({"from": "sum"}), 202);
     site.ends("list", due, "done");
     assert_eq!(["sum.0", "sum.1", "send"].map(|command| site.notes(command).join(" ")), ["old new", "new", "new"]);
@@ -225,7 +226,7 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
 
     let run = site.run_id("pay", due);
     let warning = "the lost work of pay, which may be done: part 1";
-    assert_has(&site.why("pay", due)["advice"], "Parts of `pay` were lost");
+    assert_has(&site.why("pay", due)["advice"], "`pay` was lost with");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
     assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
     assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, "were lost, and may be done");
@@ -237,7 +238,7 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
     site.ends("pay", due, "failed");
 
     site.restore();
-    assert_has(&site.why("pay", due)["advice"], "also runs the parts of `pay` that have succeeded (1)");
+    assert_has(&site.why("pay", due)["advice"], "may be done already");
     assert_has(site.client().ok(&format!("run repeat {run} --unknown 2>&1")), "also runs its parts that have succeeded");
 }
 
@@ -247,10 +248,8 @@ fn the_rest_of_a_fan_out_runs_when_its_flow_can_no_longer_be_resumed() {
     site.set("pay.1", "fail");
     let due = site.run_to("pay", "failed");
     site.clear("pay.1", "fail");
-    let command = format!("run repeat {} --rest --unknown", site.run_id("pay", due));
 
     site.restore();
-    assert_has(&site.why("pay", due)["advice"], &command);
-    site.client().ok(&format!("{command} --wait"));
+    paste_twice(&site, &advised(&site.why("pay", due)["advice"], "--force"));
     assert_eq!(["pay.0", "pay.1", "pay.2", "tidy"].map(|command| site.done(command).len()), [1, 1, 1, 2]);
 }

@@ -3,6 +3,7 @@
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
+use super::advice::{advised, paste_twice};
 use super::site::{NEVER, Site, assert_has};
 use crate::server::eventually;
 
@@ -141,7 +142,10 @@ fn the_recovery_of_a_late_step_says_that_its_flow_is_stuck() {
     site.clear("pay", "hold");
     site.hears("ops", &["pay failure"]);
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
-    assert_has(&site.hears("ops", &["pay recovery"])["text"], "Steps after pay have not run");
+    let told = site.hears("ops", &["pay recovery"]);
+    assert_has(&told["text"], "Steps after pay have not run");
+    paste_twice(&site, &advised(&told["text"], ""));
+    assert_eq!(["pay", "mail"].map(|step| site.done(step).len()), [1, 1]);
 }
 
 #[test]

@@ -2,8 +2,9 @@
 //!
 //! `site` is their server. The topics are `alarms`, `cautions`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`,
 //! `needs`, `parameters`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
-//! `promises` has a random history.
+//! `advice` pastes the advised commands. `promises` has a random history.
 
+mod advice;
 mod alarms;
 mod cautions;
 mod days;

@@ -39,7 +39,7 @@ fn a_manual_run_may_have_done_the_work_until_the_schedule_runs_again() {
     let manual = site.run_to("pay", "done");
     assert_eq!([redone_by(&site, &old_run), redone_by(&site, &run)], [Value::Null, json!(site.run_id("pay", manual))]);
     site.client().fails(&format!("run repeat {run}"), WARNING);
-    assert_has(site.why("pay", due), WARNING);
+    assert_has(site.why("pay", due), "may be done already");
     let span = format!("--from {} --until {}", instant(due), instant(due + 1_000));
     assert_has(site.client().ok(&format!("job backfill pay {span} --only failed --dry-run 2>&1")), WARNING);
     for page in ["", "/repair", "/repeat"] {

@@ -35,7 +35,7 @@ fn a_resume_pays_neither_beside_a_backfill_nor_after_it() {
     assert_eq!(site.admin.send(&format!("POST /runs/{run}/resume"), json!({}), 409)["code"], "not_resumable");
     assert_eq!(site.admin.get(&format!("/runs/{run}/occurrence"))["result"], "done");
     let why = site.why("a/pay", due).to_string();
-    assert!(!why.contains("run resume"), "{why}");
+    assert!(!why.contains("chrono-flow repair"), "{why}");
     assert_eq!(site.done("a/pay"), [due]);
 }
 
@@ -329,8 +329,8 @@ fn why_gives_the_result_of_a_backfill_from_before_the_job() {
     site.pause("a");
     let why = site.why("a/bill", day);
     assert_has(&why["answer"], "The result for this time is `failed`");
-    assert_has(&why["advice"], "The folder `a` is paused");
-    assert_has(&why["advice"], "run resume");
+    assert_has(&why["advice"], "paused");
+    assert_has(&why["advice"], "chrono-flow repair a/bill");
 }
 
 #[test]

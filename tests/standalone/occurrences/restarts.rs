@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::advice::advised;
 use super::site::{FLAGS, NEVER, Site, assert_has, past_days, subject};
 use crate::api::instant;
 use crate::caller::Caller;
@@ -136,9 +137,7 @@ fn no_repair_doubles_in_silence_what_the_original_may_have_repaired() {
     }
     assert_eq!(["bill", "pay", "sync"].map(|job| site.started(job).len()), [1, 0, 1]);
 
-    let advice = site.why("bill", due)["advice"].to_string();
-    let command = advice.split('`').find_map(|part| part.strip_prefix("chrono-flow ").filter(|it| it.starts_with("run repeat")));
-    site.client().ok(command.unwrap());
+    site.client().ok(&advised(&site.why("bill", due)["advice"], "--force"));
     site.wait_starts("bill", 2);
 }
 

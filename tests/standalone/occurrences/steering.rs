@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::advice::advised;
 use super::site::{NEVER, Site, assert_has};
 use crate::server::eventually;
 
@@ -71,8 +72,8 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     site.clear("pay.1", "fail");
     let run = site.run_id("pay", due);
     let command = format!("run repeat {run} --rest");
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "repeats its parts that have succeeded");
-    assert_has(&site.why("pay", due)["advice"], &command);
+    site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], ""), "`tidy` has run");
+    assert_has(&site.why("pay", due)["advice"], "`tidy` has run");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
     site.client().fails(&format!("run resume {run}"), &command);
     let page = site.admin.0.get(&format!("/ui/runs/{run}/repair")).text;
@@ -254,7 +255,7 @@ fn the_failure_of_a_second_repair_is_not_called_repaired() {
     site.set("load", "fail");
     site.set("tidy", "hold");
     site.repeat("root", due);
-    assert_has(site.hears("ops", &["root failure"]), "--from STEP");
+    assert_has(site.hears("ops", &["root failure"]), "wait for its end. To repair it");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use super::advice::{advised, paste_twice};
 use super::site::{DAY_MS, Site, assert_has};
 use crate::api::instant;
 use crate::backups::{count, database};
@@ -53,7 +54,7 @@ fn failed_timers_of_one_time_are_counted_until_each_is_repaired() {
     set(&site, "mail", due, &["ann", "bob", "cem"]);
     let told = site.hears("ops", &["mail failure"]);
     assert_eq!(told["occurrences"][0]["timers"], json!({"count": 3, "new": 3, "keys": ["cem", "bob", "ann"]}));
-    assert_has(&told["text"], "chrono-flow timer repeat");
+    assert_has(&told["text"], "chrono-flow repair mail --all");
 
     site.clear("mail", "fail");
     set(&site, "mail", now_ms(), &["dan"]);
@@ -159,7 +160,7 @@ fn a_timer_is_repeated_whole_after_a_roll_back() {
     set_plain(&site, "sum", "ann");
     ends(&site, "undo", "ann", "done");
     ends(&site, "sum", "ann", "failed");
-    assert_has(&site.messages("ops", 1)[0]["data"]["text"], "a repeat also runs the steps that have succeeded");
+    site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], "--all"), "may have undone");
     site.clear("sum.1", "fail");
     assert_has(site.client().ok("timer repeat sum 2>&1"), "also runs the work that has succeeded");
     ends(&site, "sum", "ann", "done");
@@ -278,13 +279,15 @@ fn a_timer_with_a_lost_run_or_part_is_repeated_only_on_request() {
 }
 
 #[test]
-fn why_for_a_step_advises_a_repeat_of_the_timers_of_its_root() {
+fn why_for_a_step_advises_a_repair_of_the_timers_of_its_root() {
     let site = Site::new(FLOW);
     site.set("mail", "fail");
     let due = now_ms();
     set(&site, "bill", due, &["ann"]);
     ends(&site, "bill", "ann", "failed");
-    assert_has(&site.why("mail", due)["advice"], &format!("timer repeat {}`", site.job("bill")["id"]));
+    site.clear("mail", "fail");
+    paste_twice(&site, &advised(&site.why("mail", due)["advice"], "--all"));
+    assert_eq!(["bill", "mail"].map(|step| site.done(step)), [[due]; 2]);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::advice::{advised, paste_twice};
 use super::site::{DAY_MS, NEVER, Site, assert_has, schedule_for, subject};
 use crate::api::instant;
 use crate::backups::database;
@@ -34,7 +35,7 @@ fn a_lost_flow_is_told_until_it_is_repeated() {
 
         let told = site.hears("ops", &["bill missed"]);
         assert_eq!(told["title"], "bill may not be done");
-        assert_has(&told["text"], &format!("chrono-flow run repeat {}", site.run_id("bill", due)));
+        site.client().fails(&advised(&told["text"], ""), "may be done already");
         assert_eq!(told["runs"][0]["exit_code"], 0);
         site.hears("team", &["mail missed"]);
         for job in ["bill", "mail"] {
@@ -149,8 +150,9 @@ fn each_kind_of_work_that_was_running_at_the_backup_is_told() {
     let (root, due) = work[1];
     site.clear(root, "hold");
     assert_eq!(site.ask("repeat", root, due, json!({}), 409)["code"], "history_unknown");
-    let (_, advice) = messages[1]["data"]["text"].as_str().unwrap().split_once("again: chrono-flow ").unwrap();
-    site.client().ok(advice.lines().next().unwrap());
+    let command = advised(&messages[1]["data"]["text"], "");
+    site.client().fails(&command, "may be done already");
+    paste_twice(&site, &format!("{command} --force"));
     site.ends("b/step", due, "done");
 }
 

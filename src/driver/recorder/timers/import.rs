@@ -79,7 +79,7 @@ pub async fn settle(inner: &EngineState, until: UnixMs, is_last: bool) -> anyhow
         propose(inner, TimerCommand::Settle { runs, is_last: false }).await?;
     }
     if unknown > 0 {
-        log::warn!("{unknown} timers and deliveries were due by {until}, and may have run. `timer repeat JOB --unknown` runs them");
+        log::warn!("{unknown} timers and deliveries were due by {until}, and may have run. `chrono-flow repair JOB --all` lists them");
     }
     if is_last { propose(inner, TimerCommand::Settle { runs: Vec::new(), is_last }).await } else { Ok(()) }
 }

@@ -127,17 +127,13 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::NotKept if subject.has_succeeded => FlowError::new(
             ErrorCode::NotResumable,
             "the flow has succeeded, so there is nothing to resume",
-            "To run the same time again: chrono-flow run repeat RUN",
+            "To run the same time again: chrono-flow repair JOB --run RUN --again",
         ),
         Unfit::NotKept => {
             let (days, size) = (limits::FLOW_KEPT_MS / DAY_MS, limits::KEPT_FLOWS_BYTES_MAX >> 20);
             let cause =
                 format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB and a reserve, and not in backups");
-            FlowError::new(
-                ErrorCode::NotResumable,
-                cause,
-                "To run the same time again: chrono-flow run repeat RUN. With --rest, only what is left",
-            )
+            FlowError::new(ErrorCode::NotResumable, cause, "To run what is left: chrono-flow repair JOB --run RUN")
         }
         Unfit::StillOpen => FlowError::new(ErrorCode::FlowOpen, "the flow is still running", "Wait for its end, or cancel it"),
         Unfit::OccurrenceOpen => FlowError::new(

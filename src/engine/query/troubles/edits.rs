@@ -52,7 +52,7 @@ fn renamed_in_flow(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning>
         "The flow for {} is open, and its earlier steps began before this edit. If this step starts later, it {fate} `{name}`.",
         flow.scheduled_at
     );
-    let remedy = "Make this change after that flow. If it is too late, check what the step got, and repeat from the step that writes it.";
+    let remedy = "Make this change after that flow. If it is too late, check what the step got, and use `repair --again` on the step that writes it.";
     Some(Code::ValueDropped.warn(text, remedy).at("parameters"))
 }
 
@@ -67,7 +67,7 @@ fn changed_default(ledger: &Ledger, old: &Job, new: &JobSpec) -> Option<Warning>
         .or_else(|| ledger.open_runs_of(old.id).find(|run| run.assigned.is_none() && run.attempt > 1).map(|run| run.scheduled_at))?;
     let text =
         format!("The work for {due} has begun with the old default of `{name}`. Its retries, open steps and resumes get the new one.");
-    let remedy = "Let that work end first. If it has failed, `chrono-flow run repeat` with `--rest` keeps the old default.";
+    let remedy = "Let that work end first. If it has failed, `chrono-flow repair` keeps the old default.";
     Some(Code::DefaultChanged.warn(text, remedy).at("parameters"))
 }
 

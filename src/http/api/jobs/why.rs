@@ -1,7 +1,6 @@
 //! `GET /jobs/{id}/explain`: fetches the facts from which `crate::why` explains why a job ran, or did not run.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper::StatusCode;
 
@@ -11,17 +10,16 @@ use crate::message::problem::Problem;
 use crate::message::query::not_allowed;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
-use crate::why::{self, Facts, LacksValues, Present, Timers};
+use crate::why::{self, Facts, Present, Timers};
 use chrono_flow_api::parameters::EXPLAIN_AT;
-use chrono_flow_api::resume::Obstacle;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
-use chrono_flow_interface::{EngineError, OccurrenceQuery};
+use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::time::{DAY_MS, MINUTE_MS};
 use chrono_flow_model::{
-    AuditRecord, BackfillRequest, DeadlineState, ErrorCode, Flow, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit,
-    Reason, RepairRequest, Run, RunId, RunState, UnixMs, WorkerId, WorkerState,
+    AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason, Run,
+    RunState, UnixMs,
 };
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
@@ -34,8 +32,6 @@ const STEPS_MAX: usize = 50;
 const STEP_WARNINGS_MAX: usize = 5;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * DAY_MS;
-/// The answer waits this long for the trial of repairs, which needs a leader.
-const TRIAL_WAIT: Duration = Duration::from_secs(2);
 
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
@@ -81,12 +77,9 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         facts = read(context, id, to, None).await?.unwrap_or(facts);
     }
     facts.timers = timers;
-    facts.obstacles = facts.flow.iter().chain(&facts.backfilled_flow).filter_map(|flow| obstacle(context, flow)).collect();
-    if facts.flow.is_some() || facts.backfilled_flow.is_some() || facts.single_run().is_some() {
-        facts.today = context.engine.for_flows().job_flow(id);
-    }
-    if let Some(root) = facts.occurrences.first().filter(|root| root.result.is_undone()) {
-        facts.lacks_values = tokio::time::timeout(TRIAL_WAIT, try_repairs(context, root)).await.unwrap_or_default();
+    if why::run_to_repair(&facts).is_some() {
+        let root = context.engine.for_flows().job_flow(id).steps.first().and_then(|root| root.job_id);
+        facts.root_job = root.and_then(|root| context.engine.job(root));
     }
     facts.needs_operator = !context.caller.rights.over_any().has(Permit::Operate);
     let mut explanation = Explanation { at, ..why::explain(&facts) };
@@ -117,29 +110,6 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         explanation.advice.extend(warnings_of_steps(context, id));
     }
     Ok(Some(explanation))
-}
-
-fn obstacle(context: &Context, flow: &Flow) -> Option<(RunId, Obstacle)> {
-    let is_ready =
-        |id: &WorkerId| context.engine.for_workers().workers().iter().any(|worker| worker.id == *id && worker.state == WorkerState::Ready);
-    Some((flow.id, Obstacle::find(flow, |id| Some(context.engine.job(id)?.spec), is_ready)?))
-}
-
-/// Plans the repairs that keep work, without beginning them.
-async fn try_repairs(context: &Context, root: &Occurrence) -> LacksValues {
-    let requester = context.caller.requester(None);
-    // If the refusal names no step, a whole repeat lacks the values too.
-    let refusal = async |asked| match context.engine.for_occurrences().preview_repair(root.run_id, asked, &requester).await {
-        Err(EngineError::Flow(mut error)) => Some((error.known_code()?, error.jobs.pop()?)),
-        _ => None,
-    };
-    let Some(step) = root.step.as_ref().and_then(|step| step.job_id) else { return LacksValues::default() };
-    let (from, rest) = (refusal(RepairRequest::RepeatFrom(vec![step])).await, refusal(RepairRequest::RepeatRest).await);
-    LacksValues {
-        from: matches!(from, Some((ErrorCode::ValuesGone, _))),
-        rest: matches!(rest, Some((ErrorCode::ValuesGone | ErrorCode::ValuesChanged, _))),
-        changed_for: rest.filter(|(code, _)| *code == ErrorCode::ValuesChanged).map(|(_, step)| step),
-    }
 }
 
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {
@@ -181,11 +151,13 @@ fn read_timers(context: &Context, job: JobId, at: UnixMs, facts: &Facts) -> Time
     let explained = facts.run().map(|run| run.id);
     let (timers, _) = context.engine.for_timers().timers(job, Some((at - 1, u64::MAX)), TIMERS_MAX, facts.now);
     let waiting = timers.into_iter().find(|it| it.at < end_of(at) && it.state != TimerState::Started && it.run_id != explained);
+    let health = context.engine.for_occurrences().jobs_in_trouble(Some(job)).pop().map(|(_, health)| health).unwrap_or_default();
     Timers {
         queue: context.engine.for_timers().timer_queue(job),
         waiting,
         has_others: false,
-        undone: context.engine.for_timers().undone_timers(job),
+        undone: health.timers(),
+        left: health.left().collect(),
     }
 }
 
@@ -248,9 +220,6 @@ async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
     let is_own = |number: u32| steps.get(number as usize).is_some_and(|step| step.job_id == Some(id));
     facts.has_later_steps = steps.iter().flat_map(|step| &step.after).any(|edge| is_own(edge.step));
     facts.deleted_links = context.engine.for_flows().deleted_links(id);
-    if let Some(run) = facts.backfilled().filter(|run| run.flow.is_some()).map(|run| run.id) {
-        facts.backfilled_flow = context.engine.for_flows().flow(run).await.ok().flatten();
-    }
     let member = facts.run().or_else(|| facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part() && !run.is_backfill()));
     if let Some(member) = member.filter(|run| run.flow.is_some()).map(|run| run.id) {
         facts.flow = context.engine.for_flows().flow(member).await.ok().flatten();
