@@ -56,7 +56,7 @@ pub use flows::{FlowsApi, Relation};
 pub use hooks::HooksApi;
 pub use jobs::JobsApi;
 pub use notifications::NotificationsApi;
-pub use occurrences::{KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery, OccurrencesApi};
+pub use occurrences::{KeyFilter, OccurrenceCursor, OccurrencePage, OccurrenceQuery, OccurrencesApi, PlannedRepair};
 pub use rights::RightsApi;
 pub use runs::RunsApi;
 pub use runs::timers::{TimerEdited, TimersApi};

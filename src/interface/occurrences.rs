@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use chrono_flow_engine::query::occurrences::repair::RepairPlan;
+use chrono_flow_engine::query::occurrences::repair::{QueuedRepair, RepairPlan};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, RepairJob, RepairState};
 use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunCursor, RunId, UnixMs};
 
-use super::error::EngineError;
+use super::error::{EngineError, FlowError};
 use super::requester::Requester;
 
 #[async_trait]
@@ -28,13 +29,40 @@ pub trait OccurrencesApi: Send + Sync + 'static {
     async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)>;
     /// The health of this job, or of all, if they are in trouble. It needs no database.
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)>;
-    /// Checks a repair, and finds the steps that it affects. It changes nothing.
+    /// Plans `repair` for each occurrence that it selects, the oldest first. `from` is the step that it names. It changes nothing.
+    async fn plan_repairs(
+        &self,
+        job: JobId,
+        asked: &RepairJob,
+        from: Option<JobId>,
+        requester: &Requester,
+    ) -> Result<Vec<PlannedRepair>, EngineError>;
+    /// Begins those that can, and sets their new states.
+    async fn begin_repairs(&self, plans: &mut [PlannedRepair], requester: &Requester) -> Result<(), EngineError>;
+    /// Checks a repeat or a mark, and finds the steps that it affects. It changes nothing.
     async fn plan_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Result<RepairPlan, EngineError>;
     async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError>;
     /// Repeats the next timers and deliveries of a job that are not done, the oldest first.
     async fn repeat_timers(&self, job: JobId, asked: RepeatTimers, requester: Requester) -> Result<RepeatedTimers, EngineError>;
     /// Gives them up, which ends their alarm.
     async fn dismiss_timers(&self, job: JobId, requester: Requester) -> Result<(), EngineError>;
+}
+
+/// The plan for one occurrence, before the guard has left out what the caller may not see.
+#[derive(Clone, Debug)]
+pub struct PlannedRepair {
+    pub shown: OccurrenceRepair,
+    /// The steps that may run, with the handlers. The caller needs the role `operator` on each.
+    pub selected: Vec<String>,
+    pub refusal: Option<FlowError>,
+    /// Set while its state is `Planned`.
+    pub command: Option<QueuedRepair>,
+}
+
+impl PlannedRepair {
+    pub fn refused(self, error: FlowError) -> PlannedRepair {
+        PlannedRepair { shown: OccurrenceRepair { state: RepairState::Refused, ..self.shown }, refusal: Some(error), ..self }
+    }
 }
 
 /// Selects occurrences by the key of their timer or delivery.

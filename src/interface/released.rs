@@ -9,14 +9,16 @@ use std::time::Duration;
 use crate::{
     AuditEnd, BackupStart, CalendarsApi, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, DeadlineQuery, EngineApi,
     EngineError, FailedFlows, FlowError, FlowsApi, HooksApi, JobChange, JobList, JobsApi, LiveOutput, Measures, Notifications,
-    NotificationsApi, NotificationsChange, OccurrencePage, OccurrenceQuery, OccurrencesApi, Plan, Relation, RepairPlan, Requester,
-    RightsApi, RunsApi, SecretInfo, SortedJobs, Sorting, Spellings, TimerEdited, TimerInfo, TimerQueue, TimersApi, Triggered, WorkersApi,
+    NotificationsApi, NotificationsChange, OccurrencePage, OccurrenceQuery, OccurrencesApi, Plan, PlannedRepair, Relation, RepairPlan,
+    Requester, RightsApi, RunsApi, SecretInfo, SortedJobs, Sorting, Spellings, TimerEdited, TimerInfo, TimerQueue, TimersApi, Triggered,
+    WorkersApi,
 };
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_model::hooks::{Call, CallCount, CallResult, Hook, HookAnswer, HookInfo, Refused};
 use chrono_flow_model::limits::PAGE_ROWS_MAX;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::occurrences::repairs::RepairJob;
 use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
@@ -281,6 +283,12 @@ released_trait! {
             refuse(NO_REPAIRS)
         }
         async fn repair(&self, _: RepairPlan, _: Requester) -> Outcome<Repaired> {
+            refuse(NO_REPAIRS)
+        }
+        async fn plan_repairs(&self, _: JobId, _: &RepairJob, _: Option<JobId>, _: &Requester) -> Outcome<Vec<PlannedRepair>> {
+            refuse(NO_REPAIRS)
+        }
+        async fn begin_repairs(&self, _: &mut [PlannedRepair], _: &Requester) -> Outcome<()> {
             refuse(NO_REPAIRS)
         }
         async fn repeat_timers(&self, _: JobId, _: RepeatTimers, _: Requester) -> Outcome<RepeatedTimers> {

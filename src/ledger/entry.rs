@@ -72,6 +72,7 @@ impl Command {
                 | OccurrenceCommand::Lost { .. }
                 | OccurrenceCommand::Gaps { .. },
             ) => OCCURRENCES,
+            Command::Occurrence(OccurrenceCommand::QueueRepair(_)) => level::QUEUED_REPAIRS,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => level::MESSAGES,
             Command::Tell(
                 NotificationUpdate::Runs { .. }

@@ -11,7 +11,7 @@
 //!   to later fires (B3).
 //! - Unless `overlap` is `allow`, a job has at most one open run (B7). Unreachable runs and waiting retries count, too.
 //!   Members of groups are open while they wait for that run, and each part of a fan-out counts by itself (I4). The run of a
-//!   backfill counts from its assignment (J5).
+//!   backfill counts from its assignment (J5), and that of a waiting repair from its turn (K8).
 //! - An open run is assigned to one session under one epoch, or to none.
 //! - Closed runs and changes stay in `unrecorded` and `changes` until the database has them.
 //!
@@ -22,7 +22,8 @@
 //!
 //! - `state` is the `Ledger` itself, with `packed` jobs, sessions and each `open_run`. `kind` has the rules for the kinds of runs.
 //! - Its parts own their maps, and know nothing of each other:
-//!   - Work: `ties` between jobs, `groups` for flows and fan-outs, `retries`, `timers`, `backfills`, and `inherited` from a lost ledger.
+//!   - Work: `ties` between jobs, `groups` for flows and fan-outs, `retries`, `timers`, `backfills`, the `repair_queue`, and
+//!     `inherited` from a lost ledger.
 //!   - Results: `occurrences` has health and alarms, `messages` the outbox, and `coverage` the last successes.
 //!   - Configuration: `calendars`, earlier `zones`, the policies of `teams`, and the `audit`.
 //! - `command`: the ways to change it. `entry` and `snapshot`: commands and state as bytes. `maps`: helpers that make it faster and
@@ -46,6 +47,7 @@ mod occurrences;
 mod open_run;
 mod packed;
 mod read;
+mod repair_queue;
 mod retries;
 mod snapshot;
 mod state;
@@ -59,8 +61,8 @@ pub use backfills::OpenBackfill;
 pub use calendars::Calendars;
 pub use command::{
     Assign, Audit, Begin, CalendarCommand, Change, Closing, Command, Decide, Effect, Fate, Fire, FlowCommand, ForeignRun, Forgive, Gap,
-    Import, Imported, Lane, LostWork, NotificationUpdate, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction, Reply, Request,
-    SecretCommand, Skip, TimerChange, TimerCommand, TimerResult, Unfit, WaitingFate, Write, Written,
+    Import, Imported, Lane, LostWork, NotificationUpdate, OccurrenceCommand, PastFlow, PastTimer, QueuedRepair, Repair, RepairAction,
+    Reply, Request, SecretCommand, Skip, TimerChange, TimerCommand, TimerResult, Unfit, WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use groups::{End, Group, Member};
@@ -73,6 +75,7 @@ pub use packed::{Definition, Head, PackedJob};
 pub use read::earlier_ledger::{Restored, SettingsOrigin};
 pub use read::selection::Selection;
 pub use read::timers::TimerHold;
+pub use repair_queue::{RepairTerms, Rivals};
 pub use snapshot::SnapshotError;
 pub use state::{Floor, Forgiven, Jobs, Ledger, Output, PartialDecision, Session, SettingsMap};
 pub use ties::{Link, Ties};

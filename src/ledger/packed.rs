@@ -159,7 +159,8 @@ impl PackedJob {
     }
 
     /// Whether the specification contains this text. Much faster than parsing it.
-    pub(super) fn mentions(&self, text: &str) -> bool {
+    #[doc(hidden)]
+    pub fn mentions(&self, text: &str) -> bool {
         self.parts().1.contains(text)
     }
 

@@ -25,6 +25,7 @@ use super::occurrences::deadline::Watches;
 use super::occurrences::{Alarms, BackfillFailures, Digests, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips, Troubles};
 use super::open_run::{Assignment, OpenRun, Waiting};
 use super::packed::PackedJob;
+use super::repair_queue::{OpenRepair, RepairQueue};
 use super::retries::Retries;
 use super::state::{Floor, Forgiven, Ledger, Output, PartialDecision, Positions, RequestResult, Session, change_bytes, name_hash};
 use super::ties::TieIndex;
@@ -149,6 +150,12 @@ struct ImageOfLevel7 {
     timers: TimerState,
 }
 
+/// The part of level 8.
+#[derive(Serialize, Deserialize)]
+struct ImageOfLevel8 {
+    repairs: BTreeMap<RunId, Arc<OpenRepair>>,
+}
+
 impl Ledger {
     /// Encodes the present state later. It leaves out the largest index, or each new job would have to copy a part of that.
     #[doc(hidden)]
@@ -186,6 +193,9 @@ impl Ledger {
         }
         if self.level() >= level::OCCURRENCES {
             append(&mut bytes, &image_of_level_7(self));
+        }
+        if self.level() >= level::QUEUED_REPAIRS {
+            append(&mut bytes, &ImageOfLevel8 { repairs: self.repair_queue.image() });
         }
         bytes
     }
@@ -320,6 +330,10 @@ fn decode_parts(bytes: &[u8]) -> Result<Ledger, SnapshotError> {
     }
     if ledger.level() >= level::OCCURRENCES {
         restore_level_7(&mut ledger, take(&mut rest)?);
+    }
+    if ledger.level() >= level::QUEUED_REPAIRS {
+        let image: ImageOfLevel8 = take(&mut rest)?;
+        ledger.repair_queue = RepairQueue::of_image(image.repairs);
     }
     Ok(ledger)
 }

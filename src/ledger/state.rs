@@ -30,6 +30,7 @@ use super::occurrences::deadline::Watches;
 use super::occurrences::{Alarms, BackfillFailures, Digests, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips};
 use super::open_run::{OpenRun, Waiting};
 use super::packed::PackedJob;
+use super::repair_queue::RepairQueue;
 use super::retries::Retries;
 use super::teams::Teams;
 use super::ties::TieIndex;
@@ -118,6 +119,7 @@ pub struct Ledger {
     pub(super) watches: Watches,
     pub(super) needed: Needed,
     pub(super) repairs: EndedRepairs,
+    pub(super) repair_queue: RepairQueue,
 
     pub(super) outbox: Outbox,
     pub(super) cluster_alarms: ClusterAlarms,

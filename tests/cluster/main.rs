@@ -14,6 +14,7 @@ mod carried;
 mod database;
 mod dialing;
 mod edits;
+mod failed_nights;
 mod first_steps;
 mod flows;
 mod hooks;

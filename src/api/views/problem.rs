@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use chrono_flow_model::occurrences::repairs::OccurrenceRepair;
 use chrono_flow_model::{JobId, Revision};
 
 /// All fields have defaults, because the error may come from a proxy.
@@ -54,6 +55,9 @@ pub struct Members {
     /// The jobs, folders and rules that name the target, the job or the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub named_by: Option<Vec<String>>,
+    /// For a repair that is in doubt or refused: the plan for each occurrence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub occurrences: Option<Vec<OccurrenceRepair>>,
     /// The maximum size of a body.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_max: Option<usize>,

@@ -194,7 +194,7 @@ impl<'a> Reader<'a> {
         let mut runs = self.stored(self.inner.store.runs(&filter, None, REPAIRS_MAX)).await?;
         runs.extend(self.inner.look(self.ledger.clone(), move |ledger| live_runs::runs(ledger, &filter, None, usize::MAX)).await);
         let has_begun = |result| !matches!(result, OccurrenceResult::Missed | OccurrenceResult::Excused);
-        let repairs = runs.iter().filter(|run| run.trigger == Trigger::Backfill);
+        let repairs = runs.iter().filter(|run| matches!(run.trigger, Trigger::Backfill | Trigger::Repeat));
         let (begun, unstarted): (Vec<_>, Vec<_>) = repairs.partition(|run| has_begun(Verdict::of_run(run).result));
         let mut repaired = BTreeSet::from_iter(begun.iter().map(|run| run.scheduled_at));
         // A step with `on: done` also runs after a root that was cancelled before its start.

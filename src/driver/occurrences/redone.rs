@@ -3,32 +3,45 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use chrono_flow_engine::query::occurrences::repair::Later;
 use chrono_flow_interface::{EngineError, KeyFilter, OccurrenceQuery};
-use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, RunId};
+use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, UnixMs};
 
 use super::reader::Reader;
 
 /// The search covers this many of the newest occurrences of a job.
 const SEARCHED_MAX: usize = 50;
+/// That for a repair covers more, because it begins with the day of the oldest work.
+const SEARCHED_SINCE_MAX: usize = 5_000;
 
-pub struct Later {
-    pub run: RunId,
-    /// It does the same work in the later steps, too.
-    pub has_steps: bool,
-}
-
-impl Later {
-    fn of(later: &Occurrence, own: &Occurrence) -> Later {
-        let is_flow = later.flow_id.is_some() && (!later.is_partial || later.steps.len() > 1);
-        Later { run: later.run_id, has_steps: is_flow && does_work_of(later, own) }
-    }
+fn later_of(later: &Occurrence, own: &Occurrence) -> Later {
+    let is_flow = later.flow_id.is_some() && (!later.is_partial || later.steps.len() > 1);
+    Later { run: later.run_id, has_steps: is_flow && does_work_of(later, own) }
 }
 
 /// Reads the newest occurrences of each job once.
 #[derive(Default)]
-pub struct Redone(HashMap<JobId, Vec<Occurrence>>);
+pub struct Redone {
+    since: Option<UnixMs>,
+    newest: HashMap<JobId, Vec<Occurrence>>,
+}
 
 impl Redone {
+    pub fn since(since: UnixMs) -> Redone {
+        Redone { since: Some(since), newest: HashMap::new() }
+    }
+
+    /// Newest first.
+    pub async fn newest(&mut self, reader: &mut Reader<'_>, job: JobId) -> Result<&[Occurrence], EngineError> {
+        let limit = if self.since.is_some() { SEARCHED_SINCE_MAX } else { SEARCHED_MAX };
+        Ok(match self.newest.entry(job) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => {
+                place.insert(reader.page(&OccurrenceQuery { since: self.since, limit, ..newest_of(job) }).await?.occurrences)
+            }
+        })
+    }
+
     /// `family` begins with the root.
     pub async fn find(&mut self, reader: &mut Reader<'_>, family: &[Occurrence]) -> Result<Option<Later>, EngineError> {
         let is_left = |it: &&Occurrence| it.result.is_undone() || it.result == OccurrenceResult::Excused && it.verdict().has_work_left();
@@ -38,11 +51,8 @@ impl Redone {
         }
         let cause = root.step.as_ref().and_then(|step| step.job_id);
         let own = family.iter().find(|it| Some(it.job_id) == cause).unwrap_or(root);
-        let newest = match self.0.entry(own.job_id) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(reader.page(&newest_of(own.job_id)).await?.occurrences),
-        };
-        Ok(by_hand(own, newest).map(|later| Later::of(later, own)))
+        let newest = self.newest(reader, own.job_id).await?;
+        Ok(by_hand(own, newest).map(|later| later_of(later, own)))
     }
 }
 
@@ -56,7 +66,7 @@ async fn set_again(reader: &mut Reader<'_>, root: &Occurrence) -> Result<Option<
     let query = OccurrenceQuery { key: KeyFilter::Only(key.clone()), since: Some(root.due_at + 1), ..newest_of(root.job_id) };
     let started = reader.page(&query).await?.occurrences.into_iter().find(|it| it.result != OccurrenceResult::Excused);
     let waiting = reader.ledger.timers().get(root.job_id, key).filter(|timer| timer.at != root.due_at);
-    Ok(started.map(|later| Later::of(&later, root)).or(waiting.map(|timer| Later { run: timer.run_id(), has_steps: false })))
+    Ok(started.map(|later| later_of(&later, root)).or(waiting.map(|timer| Later { run: timer.run_id(), has_steps: false })))
 }
 
 /// A manual run stands in for work only until the schedule runs again. For a timer, only parameters can show that it was meant.

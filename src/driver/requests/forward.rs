@@ -166,7 +166,10 @@ impl EngineHandle {
                     | Command::Timer(TimerCommand::Change(_) | TimerCommand::Checked { .. })
                     | Command::Flow(FlowCommand::Start { .. } | FlowCommand::Resume { .. })
                     | Command::Occurrence(
-                        OccurrenceCommand::Repair(_) | OccurrenceCommand::CancelFlow { .. } | OccurrenceCommand::DismissTimers { .. }
+                        OccurrenceCommand::Repair(_)
+                            | OccurrenceCommand::QueueRepair(_)
+                            | OccurrenceCommand::CancelFlow { .. }
+                            | OccurrenceCommand::DismissTimers { .. }
                     )
             ) || matches!(command, Command::Calendar(command) if command.request().is_some())
         };

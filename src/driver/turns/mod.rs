@@ -420,7 +420,9 @@ impl Turns {
             let begins_run = |command: &Command| {
                 matches!(
                     command,
-                    Command::Trigger { .. } | Command::Flow(FlowCommand::Resume { .. }) | Command::Occurrence(OccurrenceCommand::Repair(_))
+                    Command::Trigger { .. }
+                        | Command::Flow(FlowCommand::Resume { .. })
+                        | Command::Occurrence(OccurrenceCommand::Repair(_) | OccurrenceCommand::QueueRepair(_))
                 )
             };
             self.queue.refuse_if(|commands| commands.iter().any(begins_run), wrong);
@@ -497,6 +499,7 @@ impl Turns {
                 }
                 Command::Flow(FlowCommand::Resume { at, .. }) => *at = now.wall,
                 Command::Occurrence(OccurrenceCommand::Repair(repair)) => repair.at = now.wall,
+                Command::Occurrence(OccurrenceCommand::QueueRepair(queued)) => queued.repair.at = now.wall,
                 Command::Timer(TimerCommand::Change(change)) if self.volatile.clocks.is_good() => change.at = now.wall,
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}

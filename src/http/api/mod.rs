@@ -1,6 +1,7 @@
 //! The handlers of the JSON API. The pages call their functions too.
 //!
-//! - `jobs`, `runs`, `occurrences`, `flows` (with locks), `calendars`, `hooks`, `cluster`, `rights` and `targets` have the handlers.
+//! - `jobs`, `runs`, `occurrences`, `repairs`, `flows` (with locks), `calendars`, `hooks`, `cluster`, `rights` and `targets` have the
+//!   handlers.
 //! - `lookup` has the reads that they share.
 
 pub mod calendars;
@@ -10,6 +11,7 @@ pub mod hooks;
 pub mod jobs;
 pub mod lookup;
 pub mod occurrences;
+pub mod repairs;
 pub mod rights;
 pub mod runs;
 pub mod targets;

@@ -12,7 +12,7 @@ use crate::api::jobs::{self, batch, deadlines, folders, plan, schedules, timers,
 use crate::api::rights::{access, audit, secrets, tokens};
 use crate::api::runs::fates::{self, FatesView};
 use crate::api::runs::{self, output, search};
-use crate::api::{flows, hooks, occurrences, targets};
+use crate::api::{flows, hooks, occurrences, repairs, targets};
 use crate::context::Context;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
@@ -39,6 +39,7 @@ use chrono_flow_api::views::warnings::Warned;
 use chrono_flow_interface::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::hooks::{HookAnswer, HookInfo, HookKey, NewHook};
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::occurrences::repairs::{RepairJob, Repairs};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Deadline, Flow, FolderInfo, JobFlow,
@@ -291,6 +292,11 @@ pub const ROUTES: &[Route] = &[
         .takes(&[REDONE])
         .answers(&[(200, Json(named::<Occurrence>))])
         .fails(&[404]),
+    route("POST", "/jobs/{id}/repairs", OPERATOR, "Runs what is not done, for its own due time.", by!(repairs::create))
+        .heeds(IDEMPOTENT)
+        .reads(named::<RepairJob>)
+        .answers(&[(200, Json(named::<Repairs>)), (202, Json(named::<Repairs>))])
+        .fails(&[404, 409]),
     route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))
         .heeds(IDEMPOTENT)
         .reads(named::<RepeatRun>)

@@ -1,6 +1,6 @@
 //! Gives the end of a run or a flow to the backfills of its job, and to the value of `CHRONO_FLOW_LAST_SUCCESS_AT` (PROTOCOL J4, J6).
 
-use crate::apply::coverage;
+use crate::apply::{coverage, repair_turns};
 use crate::backfills::WorkEnd;
 use crate::groups::Group;
 use crate::state::Ledger;
@@ -27,6 +27,7 @@ pub(super) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
     let has_done_work = has_succeeded && outcome.reason != Some(Reason::Idle);
     if has_done_work && !run.is_by_hand && ledger.is_strict(run.job) && !ledger.earlier_ledger().is_stray(run) {
         coverage::cover_lone(ledger, turn, run.job, run.scheduled_at);
+        repair_turns::covered(ledger, turn, at, run.job);
     }
 }
 
@@ -38,6 +39,7 @@ pub(super) fn flow_ended(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, id: R
     note_result(ledger, turn, WorkEnd { id, job: flow.job(), due: flow.scheduled_at, is_success, started_at, at });
     if is_success && !verdict.is_idle() {
         coverage::cover_flow(ledger, turn, id, flow);
+        repair_turns::covered(ledger, turn, at, flow.job());
     }
 }
 

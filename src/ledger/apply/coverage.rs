@@ -34,7 +34,7 @@ pub(super) fn cover_flow(ledger: &mut Ledger, turn: &mut Turn, id: RunId, flow: 
     let is_whole = |parts: &Group| parts.ends().all(|end| end.state == RunState::Succeeded || end.reason == Some(Reason::Drained));
     if ledger.parts_of(id, 0).is_none_or(|parts| ledger.level() >= level::WHOLE_FAN_OUTS || is_whole(parts))
         && ledger.is_strict(flow.job())
-        && ledger.flows.is_of_fire(id)
+        && ledger.occurrences().moves_last_success(id)
     {
         cover(ledger, turn, flow.job(), flow.scheduled_at);
     }

@@ -128,6 +128,7 @@ pub(super) fn forget_unstarted_flow(ledger: &mut Ledger, root: RunId, flow: RunI
 
 pub(super) fn forget_flow(ledger: &mut Ledger, flow: RunId) {
     ledger.flows.forget_flow(flow);
+    ledger.repair_queue.remove(flow);
     ledger.backfills.forget_member(flow);
 }
 
@@ -146,12 +147,13 @@ pub(super) fn forget_expired_flows(ledger: &mut Ledger) {
 
 /// The facts about runs and flows that have left the ledger, each with its part. Tests check that there are none.
 pub fn facts_of_unknown_runs(ledger: &Ledger) -> Vec<(&'static str, RunId)> {
-    let parts: [(&str, Vec<RunId>); 9] = [
+    let parts: [(&str, Vec<RunId>); 10] = [
         ("parameters", ledger.parameters.keys().copied().collect()),
         ("flows", ledger.flows.runs().collect()),
         ("retries", ledger.retries.runs().collect()),
         ("timers", ledger.timers.runs().collect()),
         ("backfills", ledger.backfills.members().map(|(member, _)| member).collect()),
+        ("repairs", ledger.repair_queue.flows().collect()),
         ("adopted", ledger.adopted.runs().collect()),
         ("needed", ledger.needed.runs().collect()),
         ("places", ledger.teams.runs.values().flatten().copied().collect()),

@@ -7,6 +7,7 @@
 //! - `flows` opens runs after others, splits them into parts, and admits them at the gate.
 //! - `runs` opens and closes single runs. It gives each `run_end` to the files below.
 //! - `timer_queues` ends timers with their work, `backfill_results` counts for backfills, and `coverage` notes successes for later runs.
+//!   `repair_turns` lets waiting repairs begin.
 //! - `health` judges the work that has ended, and `messages` tells the targets.
 //! - `facts` forgets what is known about a run. `settings` stores settings and the audit. `requests` recognizes repetitions.
 //! - `turn` is the entry that is being applied.
@@ -26,6 +27,7 @@ mod notifications;
 mod occurrences;
 mod put;
 mod repair;
+mod repair_turns;
 mod requests;
 mod run_end;
 mod runs;
@@ -131,6 +133,7 @@ fn settle(ledger: &mut Ledger, turn: &mut Turn) {
         calendars::settle_backfill(ledger, turn, at, id);
     }
     timer_queues::end_finished(ledger, turn);
+    repair_turns::begin_next(ledger, turn);
 }
 
 fn raise(ledger: &mut Ledger, new_level: u32) -> Reply {

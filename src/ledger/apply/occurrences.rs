@@ -14,7 +14,9 @@ pub(super) fn apply_occurrence(ledger: &mut Ledger, turn: &mut Turn, command: Oc
         return Reply::Refused;
     }
     match command {
-        OccurrenceCommand::Repair(asked) => return repair::repair(ledger, turn, *asked),
+        OccurrenceCommand::Repair(asked) => return repair::repair(ledger, turn, *asked, None),
+        OccurrenceCommand::QueueRepair(_) if ledger.level() < level::QUEUED_REPAIRS => return Reply::Refused,
+        OccurrenceCommand::QueueRepair(asked) => return repair::repair(ledger, turn, asked.repair, Some(asked.terms)),
         OccurrenceCommand::CancelFlow { at, request, flow } => return cancel_flow(ledger, turn, at, &request, flow),
         OccurrenceCommand::DismissTimers { at, request, job } => return health::dismiss_timers(ledger, at, &request, job),
         OccurrenceCommand::Await(runs) => {

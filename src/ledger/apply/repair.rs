@@ -1,4 +1,4 @@
-//! Opens a flow for another round. Resumes, repeats and marks differ only in the steps that they select (PROTOCOL I9, K4).
+//! Opens a flow for another round. Repairs, resumes, repeats and marks differ only in the steps that they select (PROTOCOL I9, K4).
 //!
 //! `read::repairs` says whether a repair may begin, and `read::selection` which steps it runs. This file makes those steps pending again.
 //! `flows` then releases them like those of any other flow.
@@ -11,13 +11,15 @@ use crate::command::{PastFlow, Repair, RepairAction, Reply};
 use crate::groups::{Finals, Group, GroupId, Member, Round, RoundKind};
 use crate::read::repairs::check_repair;
 use crate::read::selection::Selection;
+use crate::repair_queue::{OpenRepair, RepairTerms};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{OccurrenceResult, RunId, Verdict, level};
 
 use super::turn::Turn;
 
-pub(super) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair) -> Reply {
+/// With `terms`, the round waits for its turn (PROTOCOL K8).
+pub(super) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair, terms: Option<RepairTerms>) -> Reply {
     if let Some(result) = requests::result_of(ledger, &repair.request) {
         return result.reply();
     }
@@ -27,6 +29,10 @@ pub(super) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair) -> Re
     let request = repair.request;
     let result = match check_repair(ledger, &repair) {
         Ok(flow) => {
+            if let Some(terms) = terms {
+                let queued = OpenRepair { root: flow.job(), due: flow.scheduled_at, is_waiting: true, terms };
+                ledger.repair_queue.insert(repair.flow, Arc::new(queued));
+            }
             reopen(ledger, turn, flow, repair);
             RequestResult::Resumed
         }
@@ -46,8 +52,8 @@ fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, mut repair: Rep
         take_from_history(ledger, &repair, past, &mut round);
     }
     round.had_work.extend(flow.members.iter().filter(|step| step.has_found_work()).map(|step| step.job));
-    // The repairs of timers begin at any time, and take turns at the gate.
-    if flow.key().is_some() {
+    // The repeats of timers begin at any time, and take turns at the gate.
+    if flow.key().is_some() && ledger.repair_queue.get(id).is_none() {
         round.turn = ledger.flows.next_ticket();
     }
     reopen_steps(ledger, &repair, &mut flow, &mut round);
@@ -76,6 +82,7 @@ fn next_round(ledger: &Ledger, flow: &Group, repair: &Repair) -> Round {
         is_overtaken: overtaken_steps.contains(&flow.job()) && !ledger.graph().is_step(flow.job()),
         overtaken_steps,
         is_recalled: false,
+        turn: 0,
         request_keys: repair.request_keys.iter().copied().collect(),
         defaults: repair.defaults.clone(),
         is_cancelled: false,
@@ -90,7 +97,9 @@ fn next_round(ledger: &Ledger, flow: &Group, repair: &Repair) -> Round {
 fn kind_of_round(action: &RepairAction, flow: &Group) -> RoundKind {
     match action {
         RepairAction::Resume { .. } => RoundKind::Resume,
-        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_) => RoundKind::Repeat,
+        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_) | RepairAction::Steps { .. } => {
+            RoundKind::Repeat
+        }
         RepairAction::MarkDone { note, .. } => {
             let marked = flow.members.iter().zip(0..).filter(|(member, _)| action.marks(member.job));
             RoundKind::MarkDone { steps: marked.map(|(_, step)| step).collect(), note: note.clone() }

@@ -22,7 +22,7 @@ use chrono_flow_model::{
 use super::occurrences::deadline::DeadlineUpdate;
 use super::packed::Definition;
 
-pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, PastTimer, Repair, RepairAction};
+pub use occurrences::{Gap, LostWork, OccurrenceCommand, PastFlow, PastTimer, QueuedRepair, Repair, RepairAction};
 pub use request::{Request, Unfit};
 pub use secrets::SecretCommand;
 pub use skip::Skip;

@@ -1,4 +1,4 @@
-//! The commands for repairs, health and `needs` (PROTOCOL K). Formats of level 7.
+//! The commands for repairs, health and `needs` (PROTOCOL K). Formats of level 7, unless they name level 8.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::groups::Group;
 use crate::occurrences::Awaited;
+use crate::repair_queue::RepairTerms;
 use chrono_flow_model::{JobHealth, JobId, Move, Revision, Run, RunId, UnixMs, Values, Verdict, WorkerId};
 
 use super::request::Request;
@@ -61,6 +62,16 @@ pub enum OccurrenceCommand {
         request: Request,
         job: JobId,
     },
+    /// Of level 8.
+    QueueRepair(Box<QueuedRepair>),
+}
+
+/// A repair that waits for its turn if its job is busy (PROTOCOL K8). Of level 8.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct QueuedRepair {
+    /// Its action is `RepairAction::Steps`.
+    pub repair: Repair,
+    pub terms: RepairTerms,
 }
 
 /// The occurrence of a timer in the history, or that of one of its steps.
@@ -133,6 +144,12 @@ pub enum RepairAction {
     },
     /// Like `RepeatFrom`, without the parts and the later steps that have succeeded.
     RepeatRest(Vec<JobId>),
+    /// Runs the steps that the planner has chosen. Only in a `QueuedRepair`.
+    Steps {
+        jobs: Vec<JobId>,
+        /// Those of them that keep no part and no value.
+        anew: Vec<JobId>,
+    },
 }
 
 /// A flow as the history has it, or a new one for a past time.
@@ -163,6 +180,7 @@ impl RepairAction {
             RepairAction::RepeatFrom(jobs)
             | RepairAction::RepeatRest(jobs)
             | RepairAction::RepeatOnly(jobs)
+            | RepairAction::Steps { jobs, .. }
             | RepairAction::MarkDone { jobs, .. } => jobs,
         }
     }

@@ -10,7 +10,7 @@ use chrono_flow_model::flows::member::{
 use chrono_flow_model::runs::image_digest::DIGEST_ENTRY;
 use chrono_flow_model::runs::timer::{KEY_ENTRY, KEY_VARIABLE};
 use chrono_flow_model::secrets::split_sources;
-use chrono_flow_model::{Cause, Run, RunId, Trigger, Values};
+use chrono_flow_model::{Cause, Run, RunId, Trigger, UnixMs, Values};
 
 pub(crate) type Parameters = BTreeMap<String, String>;
 
@@ -42,7 +42,7 @@ impl Ledger {
             given.remove(KEY_ENTRY);
             given.insert(KEY_VARIABLE.into(), key.into());
         }
-        if let Some(due) = self.open.get(&run).and_then(|run| self.covered_up_to(self.coverage_source(run)?)) {
+        if let Some(due) = last_success_for(self, run) {
             given.get_or_insert_default().insert(LAST_SUCCESS_VARIABLE.into(), due.to_string());
         }
         if let Some(day) = self.open.get(&run).and_then(|run| self.days().variables(run)) {
@@ -75,6 +75,14 @@ impl Ledger {
         let key = parameters.remove(KEY_ENTRY);
         let image_digest = parameters.remove(DIGEST_ENTRY);
         Run { key, parameters, secrets, image_digest, flow, backfill_id, moved_from: self.days().moved_from(&run), ..run }
+    }
+}
+
+fn last_success_for(ledger: &Ledger, run: RunId) -> Option<UnixMs> {
+    let flow = ledger.flows.flow_or_run(run);
+    match ledger.repair_queue.get(flow) {
+        Some(repair) => ledger.occurrences().last_success_for_repair(flow, repair),
+        None => ledger.covered_up_to(ledger.coverage_source(ledger.open.get(&run)?)?),
     }
 }
 

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::command::Request;
 use crate::groups::{Group, GroupId};
 use crate::occurrences::{Healths, Needed};
+use crate::repair_queue::OpenRepair;
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::{JobHealth, JobId, Only, Outcome, RunId, TimerName, Undone, UnixMs, level};
 
@@ -49,11 +50,35 @@ impl<'a> Occurrences<'a> {
         self.ledger.has_made(request) && matches!(self.ledger.requests.get(&request.id), Some((_, RequestResult::Resumed)))
     }
 
+    /// The number of repairs of a root whose turn has not come.
+    pub fn waiting_repairs(self, root: JobId) -> usize {
+        self.ledger.repair_queue.waiting_of(root).count()
+    }
+
+    /// Whether a flow gets `CHRONO_FLOW_LAST_SUCCESS_AT`, and moves it on by its success. Backfills and repeats don't.
+    pub(crate) fn moves_last_success(self, flow: RunId) -> bool {
+        self.ledger.flows.is_of_fire(flow) || (self.ledger.repair_queue.get(flow).is_some() && self.is_of_due_time(flow))
+    }
+
+    /// The value of that variable for a run of `repair`: the newest success before its own due time.
+    pub(crate) fn last_success_for_repair(self, flow: RunId, repair: &OpenRepair) -> Option<UnixMs> {
+        if !self.ledger.is_strict(repair.root) || !self.is_of_due_time(flow) {
+            return None;
+        }
+        // The ledger's value also counts the repairs of older times that have succeeded while this one waited.
+        let covered = self.ledger.covered_up_to(repair.root).filter(|covered| *covered < repair.due);
+        covered.max(repair.terms.last_success)
+    }
+
     /// Whether a recent repair has done all the work of a job's root for this time.
     pub fn is_repaired(self, job: JobId, due: UnixMs) -> bool {
-        let root = self.ledger.graph().root_of(job);
+        self.is_repaired_with(self.ledger.graph().root_of(job), due, None)
+    }
+
+    /// The same for the first job of a flow, and the timer or delivery with this key.
+    pub fn is_repaired_with(self, root: JobId, due: UnixMs, key: Option<&str>) -> bool {
         // A later repair can have failed, and still be open.
-        self.ledger.repairs.verdict((root, due), None).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_at(root, due)
+        self.ledger.repairs.verdict((root, due), key).is_some_and(|verdict| !verdict.has_work_left()) && !self.is_open_with(root, due, key)
     }
 
     /// Whether a recent repair has surely replaced the result of this job. In a flow, one that has failed may have run only other steps.
@@ -115,8 +140,8 @@ impl<'a> Occurrences<'a> {
     pub(crate) fn oldest_open(self, job: JobId, root: JobId) -> Option<UnixMs> {
         // Each end of a run asks, so this reads only the ids, which have the due times.
         let mut runs = self.ledger.open_of_job.range((job, RunId(Uuid::nil()))..=(job, RunId(Uuid::max()))).map(|((_, run), ())| *run);
-        let stands_by =
-            |id: &RunId| self.ledger.backfill_of(*id).is_some() && self.ledger.open.get(id).is_some_and(|run| self.ledger.stands_by(run));
+        let may_stand_by = |id: RunId| self.ledger.backfill_of(id).is_some() || self.ledger.repair_queue.has_waiting();
+        let stands_by = |id: &RunId| may_stand_by(*id) && self.ledger.open.get(id).is_some_and(|run| self.ledger.stands_by(run));
         let run = runs.find(|run| !stands_by(run)).map(RunId::instant);
         // A manual flow can begin in the middle, beside those of the real root. Flows are in the order of their ids, oldest first.
         let roots = (self.ledger.flows.has_open_groups()).then(|| [root, self.ledger.graph().root_of(job)]).into_iter().flatten();

@@ -74,7 +74,8 @@ impl Ledger {
     pub fn flows_of(&self, job: JobId) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
         let stands_by = |flow: &Group| flow.members[0].open_run().and_then(|id| self.open.get(&id)).is_some_and(|it| self.stands_by(it));
         let flows = self.flows.open_of(job).filter(move |(id, group)| id.step.is_none() && group.members.len() > 1 && !stands_by(group));
-        flows.filter(|_| !mutation::is(Mutation::OverlapOnlyOfRoot)).map(|(id, group)| (id.flow, group))
+        let begun = flows.filter(|(id, _)| !self.gate().awaits_turn(id.flow));
+        begun.filter(|_| !mutation::is(Mutation::OverlapOnlyOfRoot)).map(|(id, group)| (id.flow, group))
     }
 
     pub fn fan_outs_of(&self, job: JobId) -> impl Iterator<Item = &Arc<Group>> {

@@ -1,4 +1,4 @@
-//! Live fires go before the runs of backfills (PROTOCOL J5).
+//! Live fires go before the runs of backfills and waiting repairs (PROTOCOL J5, K8).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use crate::open_run::OpenRun;
 use crate::packed::PackedJob;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{BackfillState, JobId, UnixMs};
+use chrono_flow_model::{BackfillState, JobId, RunId, UnixMs};
 
 use super::gate::Gate;
 
@@ -16,8 +16,11 @@ impl Ledger {
         self.jobs.get(&job).is_some_and(PackedJob::is_strict)
     }
 
-    /// Whether this is the root run of a backfill's instant, and waits at the gate. It blocks no other run.
+    /// Whether this is the root run of a backfill's instant at the gate, or a run of a waiting repair. It blocks no other run.
     pub fn stands_by(&self, run: &OpenRun) -> bool {
+        if self.gate().awaits_turn(run.id) {
+            return true;
+        }
         let is_root = || self.membership(run.id).is_none_or(|place| place.step == 0 && place.parts.is_none());
         run.assigned.is_none() && self.backfill_of(run.id).is_some() && is_root()
     }
@@ -41,8 +44,17 @@ impl Ledger {
 }
 
 impl Gate<'_> {
+    /// Whether a run or a flow belongs to a repair whose turn has not come.
+    pub(crate) fn awaits_turn(self, id: RunId) -> bool {
+        let queue = &self.ledger.repair_queue;
+        queue.has_waiting() && queue.is_waiting(self.ledger.flows.flow_or_run(id))
+    }
+
     /// The same for many runs at one moment. `under_way` caches the due times of each job, or every run would look at all the others.
     pub fn yields_in_line(self, run: &OpenRun, now: UnixMs, under_way: &mut BTreeMap<JobId, BTreeSet<UnixMs>>) -> Option<&'static str> {
+        if self.awaits_turn(run.id) {
+            return Some("its turn, after other runs and older repairs of the job (`overlap`)");
+        }
         let backfill = self.ledger.backfill_of(run.id).filter(|_| self.ledger.stands_by(run))?;
         if self.ledger.open_backfill(backfill).is_some_and(|open| open.progress.state == BackfillState::Paused) {
             return Some("its backfill, which is paused");

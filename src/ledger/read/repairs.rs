@@ -33,7 +33,7 @@ pub(crate) fn check_repair(ledger: &Ledger, repair: &Repair) -> Result<Group, Un
         RepairAction::RepeatFrom(jobs) | RepairAction::RepeatOnly(jobs) | RepairAction::RepeatRest(jobs) => {
             check_parents(&flow, &selections, jobs)?;
         }
-        RepairAction::MarkDone { .. } => {}
+        RepairAction::MarkDone { .. } | RepairAction::Steps { .. } => {}
     }
     check_overlap(ledger, action, &flow, &selections)?;
     if mutation::is(Mutation::RepairsTwice) {
@@ -96,8 +96,9 @@ fn check_overlap(ledger: &Ledger, action: &RepairAction, flow: &Group, selection
     let marked = flow.members.iter().filter(|step| action.marks(step.job)).count();
     let selected = selections.iter().filter(|selection| selection.is_selected()).count();
     let starts_no_command = marked > 0 && selected == marked;
-    // A job with many timers is never free. So the repair of one begins, and waits at the gate.
-    if starts_no_command || flow.key().is_some() {
+    // A job with many timers is never free. So the repair of one begins, and waits at the gate, as each queued repair does.
+    let waits_for_turn = flow.key().is_some() || matches!(action, RepairAction::Steps { .. });
+    if starts_no_command || waits_for_turn {
         return Ok(());
     }
     match ledger.packed_job(flow.job()) {
@@ -118,7 +119,12 @@ fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result
         return Err(Unfit::RepairedMeanwhile);
     }
     // A backfill of the same night has got further than this flow. A resume would run the steps again that have succeeded there.
-    if matches!(repair.action, RepairAction::Resume { .. })
+    let may_lack_history = match repair.action {
+        RepairAction::Resume { .. } => true,
+        RepairAction::Steps { .. } => repair.past.is_none(),
+        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_) | RepairAction::MarkDone { .. } => false,
+    };
+    if may_lack_history
         && let Some(newer) = ledger.flows.newer_flow(repair.flow, flow)
         && done_members(ledger, newer) != done_members(ledger, repair.flow)
     {

@@ -59,6 +59,9 @@ impl RepairAction {
         let is_ruled_out =
             || step.end.is_some_and(|end| end.reason == Some(Reason::Upstream)) && !parents.is_selected() && !step.is_set_free(flow);
         match self {
+            RepairAction::Steps { anew, .. } if anew.contains(&step.job) => Selection::Anew,
+            RepairAction::Steps { .. } if is_named => Selection::Rest,
+            RepairAction::Steps { .. } => Selection::Kept,
             RepairAction::MarkDone { .. } if is_named || follows && !step.has_succeeded() => Selection::Rest,
             RepairAction::RepeatRest(_) if parents == Selection::Anew => Selection::Anew,
             RepairAction::RepeatRest(_) if (is_named || parents.is_selected()) && !step.has_succeeded() => Selection::Rest,

@@ -57,6 +57,8 @@ pub enum ErrorCode {
     SeveralTimes,
     IsPart,
     DoneAlready,
+    InDoubt,
+    StepPaused,
     JobDeleted,
     FinalStepRan,
     ParentNotDone,
@@ -151,9 +153,9 @@ impl ErrorCode {
             BodyTimeout => 408,
             NameTaken | TargetNamed | SecretNamed | HasChildren | LockNamed | CalendarNamed | HasTimers | TooManyTimers | LimitReached
             | FolderFull | FlowOpen | FlowOverlaps | OccurrenceOpen | RepairedMeanwhile | MayStillRun | WorkerDrained | NotResumable
-            | SeveralTimes | IsPart | DoneAlready | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone | ValuesChanged
-            | ValueRefused | TooLate | NoSchedule | NoSuchFire | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict
-            | HookBroken | IsStep => 409,
+            | SeveralTimes | IsPart | DoneAlready | InDoubt | StepPaused | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone
+            | ValuesChanged | ValueRefused | TooLate | NoSchedule | NoSuchFire | HistoryUnknown | BackfillOverlaps | BackfillEnded
+            | Conflict | HookBroken | IsStep => 409,
             Stale => 412,
             BodyTooLarge => 413,
             UnsupportedType => 415,
@@ -188,12 +190,12 @@ impl ErrorCode {
             | NoSuchBackfill | NoSuchHook | NoFlow | NoDeadline | NoOccurrence | MethodNotAllowed | BodyTimeout | NameTaken
             | TargetNamed | SecretNamed | HasChildren | LockNamed | CalendarNamed | TooManyTimers | LimitReached | FolderFull
             | FlowOpen | FlowOverlaps | OccurrenceOpen | RepairedMeanwhile | MayStillRun | WorkerDrained | NotResumable | SeveralTimes
-            | IsPart | DoneAlready | JobDeleted | FinalStepRan | ParentNotDone | ValuesChanged | TooLate | NoSchedule | NoSuchFire
-            | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep | Stale | BodyTooLarge
-            | UnsupportedType | UnknownHost | UnknownField | ReadOnly | InvalidSchedule | PriorityTooHigh | NoSuchParent | NoSuchNeed
-            | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots | NotARoot | AfterFinalStep | FlowTooLarge | NameOfDeleted
-            | InvalidPayload | TooManyCalls | Internal | NoLeader | Unavailable | NotReady | StoreUnavailable | StoreRefused | Busy
-            | TooManyConnections | TooManyFollowers => Disclosure::Rest,
+            | IsPart | DoneAlready | InDoubt | StepPaused | JobDeleted | FinalStepRan | ParentNotDone | ValuesChanged | TooLate
+            | NoSchedule | NoSuchFire | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep | Stale
+            | BodyTooLarge | UnsupportedType | UnknownHost | UnknownField | ReadOnly | InvalidSchedule | PriorityTooHigh | NoSuchParent
+            | NoSuchNeed | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots | NotARoot | AfterFinalStep | FlowTooLarge
+            | NameOfDeleted | InvalidPayload | TooManyCalls | Internal | NoLeader | Unavailable | NotReady | StoreUnavailable
+            | StoreRefused | Busy | TooManyConnections | TooManyFollowers => Disclosure::Rest,
         }
     }
 
@@ -208,12 +210,12 @@ impl ErrorCode {
             | NoSuchBackfill | NoSuchHook | NoFlow | NoDeadline | NoOccurrence | MethodNotAllowed | BodyTimeout | NameTaken
             | TargetNamed | SecretNamed | HasTimers | TooManyTimers | LimitReached | FolderFull | FlowOpen | FlowOverlaps
             | OccurrenceOpen | RepairedMeanwhile | MayStillRun | WorkerDrained | NotResumable | SeveralTimes | IsPart | DoneAlready
-            | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone | ValuesChanged | ValueRefused | TooLate | NoSchedule | NoSuchFire
-            | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep | Stale | BodyTooLarge
-            | UnsupportedType | UnknownHost | MissingField | UnknownField | ReadOnly | InvalidValue | InvalidSchedule | PriorityTooHigh
-            | ValueMissing | NoSuchParent | NoSuchNeed | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots | NotARoot
-            | AfterFinalStep | FlowTooLarge | NameOfDeleted | InvalidPayload | TooManyCalls | Internal | NoLeader | Unavailable
-            | NotReady | StoreUnavailable | StoreRefused | Busy | TooManyConnections | TooManyFollowers => false,
+            | InDoubt | StepPaused | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone | ValuesChanged | ValueRefused | TooLate
+            | NoSchedule | NoSuchFire | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep | Stale
+            | BodyTooLarge | UnsupportedType | UnknownHost | MissingField | UnknownField | ReadOnly | InvalidValue | InvalidSchedule
+            | PriorityTooHigh | ValueMissing | NoSuchParent | NoSuchNeed | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots
+            | NotARoot | AfterFinalStep | FlowTooLarge | NameOfDeleted | InvalidPayload | TooManyCalls | Internal | NoLeader
+            | Unavailable | NotReady | StoreUnavailable | StoreRefused | Busy | TooManyConnections | TooManyFollowers => false,
         }
     }
 
@@ -238,12 +240,12 @@ impl ErrorCode {
             | NoSuchSkip | NoSuchBackfill | NoSuchHook | NoFlow | NoDeadline | NoOccurrence | MethodNotAllowed | BodyTimeout
             | NameTaken | SecretNamed | LockNamed | CalendarNamed | TooManyTimers | LimitReached | FolderFull | FlowOpen | FlowOverlaps
             | OccurrenceOpen | RepairedMeanwhile | MayStillRun | WorkerDrained | NotResumable | SeveralTimes | IsPart | DoneAlready
-            | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone | ValuesChanged | ValueRefused | TooLate | NoSchedule | NoSuchFire
-            | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep | BodyTooLarge | UnsupportedType
-            | UnknownHost | MissingField | UnknownField | ReadOnly | InvalidValue | InvalidSchedule | PriorityTooHigh | ValueMissing
-            | NoSuchParent | NoSuchNeed | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots | NotARoot | AfterFinalStep
-            | FlowTooLarge | NameOfDeleted | InvalidPayload | TooManyCalls | Internal | NoLeader | Unavailable | NotReady
-            | StoreUnavailable | StoreRefused | Busy | TooManyConnections | TooManyFollowers => None,
+            | InDoubt | StepPaused | JobDeleted | FinalStepRan | ParentNotDone | ValuesGone | ValuesChanged | ValueRefused | TooLate
+            | NoSchedule | NoSuchFire | HistoryUnknown | BackfillOverlaps | BackfillEnded | Conflict | HookBroken | IsStep
+            | BodyTooLarge | UnsupportedType | UnknownHost | MissingField | UnknownField | ReadOnly | InvalidValue | InvalidSchedule
+            | PriorityTooHigh | ValueMissing | NoSuchParent | NoSuchNeed | NoSuchStep | TooCostly | BackfillTooLarge | Cycle | TwoRoots
+            | NotARoot | AfterFinalStep | FlowTooLarge | NameOfDeleted | InvalidPayload | TooManyCalls | Internal | NoLeader
+            | Unavailable | NotReady | StoreUnavailable | StoreRefused | Busy | TooManyConnections | TooManyFollowers => None,
         }
     }
 }

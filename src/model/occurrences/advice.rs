@@ -88,6 +88,11 @@ impl Advice {
         Advice { case: "To run that work again too".into(), command: repair_command(job, work, &from) }
     }
 
+    /// For work that is done, if it can't run again from a later step.
+    pub fn again(step: &str, work: Work) -> Advice {
+        Advice { case: "To run that work again too".into(), command: repair_command(step, work, " --again") }
+    }
+
     /// `run` is that of the step that is not done.
     pub fn mark_done(run: RunId) -> Advice {
         Advice { case: "If the work is done".into(), command: format!("chrono-flow run mark-done {run} --reason 'done by hand'") }

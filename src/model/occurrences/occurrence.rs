@@ -145,6 +145,12 @@ impl Occurrence {
         Verdict { result: self.result, cause: self.cause, step: self.step.as_ref().map_or(0, |step| step.number) }
     }
 
+    /// Whether a repair takes it without being named: it is not done, and nobody has cancelled it.
+    #[doc(hidden)]
+    pub fn needs_repair(&self) -> bool {
+        (self.result.is_undone() || self.result == OccurrenceResult::Unknown) && self.cause != Some(Cause::Requested)
+    }
+
     /// Whether a repeat could do the work a second time, although this does not show as done.
     pub fn may_be_done(&self) -> bool {
         self.may_be_repaired || self.redone_by.is_some() || self.result == OccurrenceResult::Unknown

@@ -1,8 +1,11 @@
 //! The request and the answer of `POST /jobs/{id}/repairs`.
 
+use jiff::tz::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::input::times::{self, Toward};
+use crate::schedule::LocalClock;
 use crate::{Date, JobId, OccurrenceResult, RunId, UnixMs};
 
 use super::doubt::Doubt;
@@ -44,6 +47,54 @@ pub struct RepairJob {
     /// Only plans. Nothing starts.
     #[serde(default)]
     pub dry_run: bool,
+}
+
+impl RepairJob {
+    pub fn names_work(&self) -> bool {
+        !self.when.is_empty() || !self.run.is_empty() || !self.key.is_empty()
+    }
+
+    /// The field that does not go with the others, and why.
+    pub fn misfit(&self) -> Option<(&'static str, String)> {
+        let (field, cause) = if self.all && self.names_work() {
+            ("all", "`all` does not go with `when`, `run` or `key`")
+        } else if self.since.is_some() && !self.all {
+            ("since", "`since` needs `all`")
+        } else if self.force && !self.names_work() {
+            ("force", "`force` needs the work to be named, by `when`, `run` or `key`")
+        } else if self.again && self.all {
+            ("again", "`again` does not go with `all`, which takes only work that is not done")
+        } else if self.when.len() + self.run.len() + self.key.len() > REPAIRS_MAX {
+            return Some(("when", format!("a request can name at most {REPAIRS_MAX} times, runs and keys")));
+        } else {
+            return None;
+        };
+        Some((field, cause.to_owned()))
+    }
+}
+
+/// One entry of `when`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum When {
+    Day(Date),
+    Time(UnixMs),
+}
+
+impl When {
+    /// A time without a zone is in that of the job. The error is a sentence.
+    pub fn read(text: &str, clock: LocalClock, now: UnixMs) -> Result<When, String> {
+        let today = clock.date(now);
+        match text.trim() {
+            "today" => return Ok(When::Day(today)),
+            "yesterday" => return Ok(When::Day(Date(today.0 - 1))),
+            _ => {}
+        }
+        if let Ok(date) = text.trim().parse() {
+            return Ok(When::Day(date));
+        }
+        let present = times::present(now, TimeZone::get(clock.zone_name()).unwrap_or(TimeZone::UTC));
+        times::instant(text, &present, Toward::Past).map(When::Time)
+    }
 }
 
 /// The plan for each selected occurrence.

@@ -83,7 +83,7 @@ impl AuditRecord {
         match &*self.action {
             "create_job" | "change_job" | "put_job" | "move_job" | "delete_job" | "repeat_timers" | "dismiss_timers" | "hook_job"
             | "unhook_job" => of_job().map(|(job, name)| AuditObject::Job { job, name }),
-            "run_job" | "repeat_run" | "mark_done" => {
+            "run_job" | "repair" | "repeat_run" | "mark_done" => {
                 let (job, rest) = of_job()?;
                 let (label, run) = rest.rsplit_once(", run ")?;
                 Some(AuditObject::Run { job, label, run: RunId(run.parse().ok()?) })

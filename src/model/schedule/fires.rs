@@ -170,6 +170,14 @@ impl JobFires {
         std::iter::successors(self.next_after(after), |fire| self.next_after(*fire)).take_while(move |fire| *fire <= to)
     }
 
+    /// Whether the next fires are about a day apart, or more. A change of the clock makes one day shorter.
+    #[doc(hidden)]
+    pub fn is_daily(&self, now: UnixMs) -> bool {
+        const COMPARED: usize = 8;
+        let next = Vec::from_iter(std::iter::successors(self.next_after(now), |fire| self.next_after(*fire)).take(COMPARED));
+        !next.is_empty() && next.windows(2).all(|pair| pair[1].since(pair[0]) >= 23 * crate::time::HOUR_MS)
+    }
+
     /// The number of fires in (`after`, `to`].
     pub fn count_between(&self, after: UnixMs, to: UnixMs) -> u64 {
         let (after, to) = (after.max(self.after), to.min(self.last));

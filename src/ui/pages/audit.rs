@@ -32,6 +32,7 @@ const OTHER_ACTIONS: &[Action] = &[
     ("cancel_run", "cancel run"),
     ("cancel_flow", "cancel flow"),
     ("resume_flow", "resume flow"),
+    ("repair", "repair job"),
     ("repeat_run", "repeat job"),
     ("repeat_timers", "repeat job"),
     ("dismiss_timers", "dismiss job"),

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use chrono_flow_interface::{
     CalendarsApi, Changed, EngineError, FailedFlows, FlowError, FlowsApi, HooksApi, JobChange, OccurrencePage, OccurrenceQuery,
-    OccurrencesApi, Relation, RepairPlan, Requester, TimerEdited, TimerInfo, TimerQueue, TimersApi, Triggered,
+    OccurrencesApi, PlannedRepair, Relation, RepairPlan, Requester, TimerEdited, TimerInfo, TimerQueue, TimersApi, Triggered,
 };
 use chrono_flow_model::hooks::{Call, CallCount, CallResult, Hook, HookAnswer, HookInfo, Refused};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::occurrences::repairs::RepairJob;
 use chrono_flow_model::{
     Flow, Job, JobFlow, JobHealth, JobId, JobSpec, Lock, LockInfo, Occurrence, RepairRequest, Repaired, RunId, TimerEdit, UnixMs, Values,
     Warning,
@@ -197,6 +198,14 @@ impl OccurrencesApi for TestEngine {
     }
 
     async fn repair(&self, _: RepairPlan, _: Requester) -> Result<Repaired, EngineError> {
+        refuse(NO_REPAIRS)
+    }
+
+    async fn plan_repairs(&self, _: JobId, _: &RepairJob, _: Option<JobId>, _: &Requester) -> Result<Vec<PlannedRepair>, EngineError> {
+        refuse(NO_REPAIRS)
+    }
+
+    async fn begin_repairs(&self, _: &mut [PlannedRepair], _: &Requester) -> Result<(), EngineError> {
         refuse(NO_REPAIRS)
     }
 

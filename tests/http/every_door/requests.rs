@@ -17,6 +17,7 @@ pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Object
         ("POST", "/cluster/forgive-clock") => json!({"until": "2030-01-01T00:00:00Z"}),
         ("POST", "/jobs") => json!({"name": format!("{name}-new"), "command": "true"}),
         ("POST", "/jobs/{id}/backfills") => leap_day(),
+        ("POST", "/jobs/{id}/repairs") => json!({"all": true}),
         ("POST", "/runs/{run}/mark-done") => json!({"reason": "by hand"}),
         ("POST", "/jobs/{id}/preview") => written,
         ("PUT", "/jobs/{id}/timers/{key}") => return (target + "-2", Body::Json(Some(json!({"at": "in 1d"}).to_string()))),

@@ -1,7 +1,7 @@
 //! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
 //!
 //! `site` is their server. The topics are `alarms`, `cautions`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`,
-//! `needs`, `parameters`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
+//! `needs`, `parameters`, `repair`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
 //! `advice` pastes the advised commands. `promises` has a random history.
 
 mod advice;
@@ -19,6 +19,7 @@ mod needs;
 mod parameters;
 mod promises;
 mod redone;
+mod repair;
 mod repairs;
 mod restarts;
 mod restored_repairs;

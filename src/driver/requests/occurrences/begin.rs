@@ -22,9 +22,11 @@ pub(super) async fn begin(inner: &EngineState, plan: RepairPlan, requester: &Req
 async fn propose(inner: &EngineState, repair: Repair, run: RunId, due: UnixMs, requester: &Requester) -> Result<(), EngineError> {
     let action = match repair.action {
         RepairAction::MarkDone { .. } => "mark_done",
-        RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_) | RepairAction::RepeatRest(_) | RepairAction::Resume { .. } => {
-            "repeat_run"
-        }
+        RepairAction::RepeatFrom(_)
+        | RepairAction::RepeatOnly(_)
+        | RepairAction::RepeatRest(_)
+        | RepairAction::Resume { .. }
+        | RepairAction::Steps { .. } => "repeat_run",
     };
     let label = audit_label(inner, &repair.action, due);
     let object = AuditObject::Run { job: repair.action.job().unwrap_or_default(), label: &label, run };
@@ -41,7 +43,7 @@ fn audit_label(inner: &EngineState, action: &RepairAction, due: UnixMs) -> Strin
     let extent = match action {
         RepairAction::RepeatOnly(_) => ", without later steps",
         RepairAction::RepeatRest(_) => ", only what was left",
-        RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } | RepairAction::MarkDone { .. } => "",
+        RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } | RepairAction::MarkDone { .. } | RepairAction::Steps { .. } => "",
     };
     format!("{first}{others}{extent}, due at {due}")
 }

@@ -1,6 +1,7 @@
 //! The requests about occurrences: reading them, and repairing them (PROTOCOL K).
 //!
 //! - `reads`: the answers that need more than one call of the reader.
+//! - `repairs` plans and begins `repair`.
 //! - `plan` checks a repeat or a mark, and `begin` proposes it. Between the two, the caller checks the rights on the selected steps.
 //! - `resume` makes the command for a resume. `timers` repeats or dismisses many timers at once.
 //! - For all repairs: `overtaken` finds the steps with a newer success, `given_values` refuses a repair that would drop a value, and
@@ -12,6 +13,7 @@ mod objections;
 mod overtaken;
 mod plan;
 mod reads;
+mod repairs;
 mod resume;
 mod timers;
 
@@ -21,9 +23,10 @@ use async_trait::async_trait;
 
 use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineHandle;
-use chrono_flow_interface::{EngineError, OccurrencePage, OccurrenceQuery, OccurrencesApi, RepairPlan, Requester};
+use chrono_flow_interface::{EngineError, OccurrencePage, OccurrenceQuery, OccurrencesApi, PlannedRepair, RepairPlan, Requester};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
+use chrono_flow_model::occurrences::repairs::RepairJob;
 use chrono_flow_model::{JobHealth, JobId, Occurrence, RepairRequest, Repaired, RunId, UnixMs};
 
 #[async_trait]
@@ -58,6 +61,21 @@ impl OccurrencesApi for EngineHandle {
             Some(job) => ledger.occurrences().whole_health(job).map(|health| (job, health)).into_iter().collect(),
             None => ledger.occurrences().jobs_in_trouble().collect(),
         }
+    }
+
+    async fn plan_repairs(
+        &self,
+        job: JobId,
+        asked: &RepairJob,
+        from: Option<JobId>,
+        requester: &Requester,
+    ) -> Result<Vec<PlannedRepair>, EngineError> {
+        let now = self.request_time().await?;
+        repairs::plan(&self.inner, job, asked, from, requester, now).await
+    }
+
+    async fn begin_repairs(&self, plans: &mut [PlannedRepair], requester: &Requester) -> Result<(), EngineError> {
+        repairs::begin(&self.inner, plans, requester).await
     }
 
     async fn plan_repair(&self, run: RunId, asked: RepairRequest, requester: &Requester) -> Result<RepairPlan, EngineError> {

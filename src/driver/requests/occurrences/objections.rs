@@ -96,6 +96,23 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::NoRest => {
             FlowError::new(ErrorCode::DoneAlready, "this work is done, or was not needed", "Only a whole repeat runs it again")
         }
+        Objection::NothingWouldRun => FlowError::new(
+            ErrorCode::ParentNotDone,
+            "no step would run, because the edges of those that are left don't hold",
+            "Begin with an earlier step, or mark the work as done",
+        ),
+        Objection::Paused(step) => {
+            FlowError::new(ErrorCode::StepPaused, "a step that would have to run is paused", "End the pause first").about(vec![step])
+        }
+        Objection::ParentDeleted(step) => {
+            FlowError::new(ErrorCode::JobDeleted, "a step that would have to run has a deleted parent", "Give it a parent that exists")
+                .about(vec![step])
+        }
+        Objection::RootIsStep => FlowError::new(
+            ErrorCode::IsStep,
+            "the job that was due at this time has become a step of another one",
+            "To run today's flow for this time, backfill its root: chrono-flow job backfill JOB",
+        ),
         Objection::IsPart => FlowError::new(
             ErrorCode::IsPart,
             "this run is one part of a fan-out",

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use chrono_flow_ledger::deadline::{Day, DeadlineUpdate, DueWork, Progress};
 use chrono_flow_ledger::{
     Audit, Awaited, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive, Gap,
-    Group, Import, Imported, Lane, Ledger, LostWork, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, Repair, RepairAction, Reply,
-    Request, Skip, WaitingFate, Write, decode_entry, encode_entry,
+    Group, Import, Imported, Lane, Ledger, LostWork, NotificationUpdate as Tell, OccurrenceCommand, PastFlow, QueuedRepair, Repair,
+    RepairAction, RepairTerms, Reply, Request, Rivals, Skip, WaitingFate, Write, decode_entry, encode_entry,
 };
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
@@ -227,7 +227,10 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
     world.edit(id, |spec| spec.command = Some("d".into()));
     for level in 1..=8 {
         if level == 8 {
-            world.apply(vec![Command::Raise { level }]);
+            let commands = vec![Command::Raise { level }, queued_repair(&world.ledger, world.now)];
+            assert_frozen(&encode_entry(&commands), "entry-8");
+            assert_eq!(decode_entry(&encode_entry(&commands)).unwrap(), commands);
+            assert_eq!(world.ledger.apply(world.ledger.applied() + 1, commands, &mut Vec::new()), [Reply::Done, Reply::Done]);
         }
         if level == 7 {
             let commands = commands_of_level_7(&world.ledger, world.now);
@@ -301,6 +304,36 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
             assert!(Ledger::decode(&bytes[..end]).is_err(), "cut at {end}");
         }
     }
+}
+
+fn queued_repair(ledger: &Ledger, at: UnixMs) -> Command {
+    let job = JobId(2);
+    let flow = RunId::at(at - 9, 8);
+    let past = PastFlow {
+        steps: Group::new(at - 9, ledger.graph().new_steps(job, true)),
+        parts: BTreeMap::new(),
+        parameters: BTreeMap::new(),
+        moved_from: None,
+        found_by: None,
+        is_manual: false,
+        worker: None,
+        had_work: [].into(),
+        undone: [].into(),
+    };
+    let repair = Repair {
+        at,
+        request: Request { id: flow.0, is_named: false },
+        flow,
+        action: RepairAction::Steps { jobs: vec![job], anew: vec![job] },
+        past: Some(past),
+        checked_at: None,
+        overtaken: Vec::new(),
+        request_keys: Vec::new(),
+        defaults: BTreeMap::new(),
+    };
+    let rivals = Rivals { manual_run: Some((job, [("A".into(), "b".into())].into())), later_timer: true, later_fire: true };
+    let terms = RepairTerms { carried: [3].into(), last_success: Some(DAY), rivals };
+    Command::Occurrence(OccurrenceCommand::QueueRepair(Box::new(QueuedRepair { repair, terms })))
 }
 
 /// Each kind once, for the job that fans out.

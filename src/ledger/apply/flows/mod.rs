@@ -50,6 +50,7 @@ pub(super) fn apply_flow(ledger: &mut Ledger, turn: &mut Turn, command: FlowComm
                     request_keys: Vec::new(),
                     defaults: Default::default(),
                 },
+                None,
             );
         }
         FlowCommand::Succeeded { job, at } => coverage::note_success(ledger, turn, job, at),

@@ -6,7 +6,7 @@ use crate::apply::run_end::Sequel;
 use crate::apply::turn::Turn;
 use crate::apply::{facts, health, runs};
 use crate::command::Effect;
-use crate::groups::{Broken, Group, GroupId, Member, MemberId, Obstacle, RoundKind, derived_id};
+use crate::groups::{Broken, End, Group, GroupId, Member, MemberId, Obstacle, RoundKind, derived_id};
 use crate::open_run::OpenRun;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
@@ -120,6 +120,10 @@ fn next_run(ledger: &Ledger, at: UnixMs, member_id: MemberId) -> Result<(OpenRun
 /// A root and a part get the parameters of their group. Later steps get theirs at the gate.
 fn first_parameters(ledger: &Ledger, id: MemberId) -> Result<Option<Arc<Values>>, Broken> {
     let mut given = if id.is_part() || id.step() == 0 { ledger.flows.group(id.group)?.parameters.clone() } else { None };
+    // The row of a carried step shows what that step had.
+    if given.is_none() && carried_success(ledger, id).is_some() {
+        given = ledger.flows.round(id.group.flow).and_then(|round| round.parameters.get(&id.step())).cloned().map(Arc::new);
+    }
     // The row of a skipped step shows its old defaults too. The next repeat reads them there.
     let old_defaults = ledger.flows.round(id.group.flow).and_then(|round| round.defaults.get(&id.step()));
     for (name, value) in old_defaults.into_iter().flatten() {
@@ -137,6 +141,10 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
         && steps.contains(&id.step())
     {
         return Ok(Some(Outcome { error: Some(note.clone()), ..Outcome::unstarted(RunState::Succeeded, None, at) }));
+    }
+    if let Some(done) = carried_success(ledger, id) {
+        let note = format!("its work is kept from run {}", done.run);
+        return Ok(Some(Outcome { error: Some(note), ..runs::spared(at, done) }));
     }
     let is_owed = ledger.flows.is_owed(id.group.flow, member.stage());
     if let Some((state, reason)) = group.stop.filter(|(_, reason)| *reason != Reason::Upstream && !is_owed) {
@@ -156,6 +164,16 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
     // Its lost run has succeeded since the resume began (PROTOCOL F3).
     let success = member.last.filter(|last| last.state == RunState::Succeeded && ledger.flows.is_resumed(id));
     Ok(success.map(|success| runs::spared(at, success)))
+}
+
+/// The success that a step had in an earlier flow of the same work. It counts whatever its new parents do, or the next repair would run
+/// the step a second time (PROTOCOL K8).
+fn carried_success(ledger: &Ledger, id: MemberId) -> Option<End> {
+    let repair = ledger.repair_queue.get(id.group.flow)?;
+    if id.is_part() || !repair.terms.carried.contains(&id.step()) {
+        return None;
+    }
+    ledger.flows.member(id)?.last
 }
 
 fn cause_in_earlier_steps(ledger: &Ledger, group: &Group, member: &Member, is_owed: bool) -> Option<String> {

@@ -68,6 +68,7 @@ fn outcome_of_fan_out(ledger: &Ledger, at: UnixMs, parts: &Group) -> Outcome {
 /// Forgets a flow, unless it has work left to resume (PROTOCOL I9).
 fn end_flow(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, id: RunId, flow: &Group) -> Result<(), Broken> {
     backfill_results::flow_ended(ledger, turn, at, id, flow);
+    ledger.repair_queue.remove(id);
     let has_work_left = health::flow_ended(ledger, turn, at, id)?;
     if !has_work_left {
         facts::forget_flow(ledger, id);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::apply::run_end::{RunEnd, Sequel};
 use crate::apply::turn::Turn;
-use crate::apply::{backfill_results, facts, health, timer_queues};
+use crate::apply::{backfill_results, facts, health, repair_turns, timer_queues};
 use crate::command::Effect;
 use crate::groups::GroupId;
 use crate::open_run::{OpenRun, Waiting};
@@ -36,6 +36,7 @@ pub(crate) fn close(ledger: &mut Ledger, turn: &mut Turn, run: &OpenRun, outcome
 
     // First the parts that must still find the run among the open ones. The timer is found through the flow, which a skip can remove.
     timer_queues::run_ended(ledger, turn, &end);
+    repair_turns::run_ended(ledger, turn, &end);
     member_ended(ledger, turn, &end);
     backfill_results::run_ended(ledger, turn, &end);
     if let Sequel::Retry(retry) = &sequel {

@@ -36,6 +36,9 @@ pub(crate) fn before(ledger: &Ledger, command: &Command) -> Before {
             Before { job: None, is_repeated: ledger.has_made(request) }
         }
         Command::Occurrence(OccurrenceCommand::Repair(repair)) => Before { job: None, is_repeated: ledger.has_made(&repair.request) },
+        Command::Occurrence(OccurrenceCommand::QueueRepair(queued)) => {
+            Before { job: None, is_repeated: ledger.has_made(&queued.repair.request) }
+        }
         Command::Occurrence(OccurrenceCommand::DismissTimers { request, .. }) => {
             Before { job: None, is_repeated: ledger.has_made(request) }
         }

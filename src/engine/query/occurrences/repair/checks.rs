@@ -34,13 +34,13 @@ impl Planner<'_> {
 
     /// Whether a worker still runs a step for this time, although its flow was lost with a ledger (PROTOCOL C7). The occurrence of
     /// the root does not show that run.
-    fn has_step_that_outlives_flow(&self) -> bool {
+    pub(super) fn has_step_that_outlives_flow(&self) -> bool {
         let mut open = self.ledger.later_steps(self.root.job_id).into_iter().flat_map(|step| self.ledger.open_runs_of(step));
         open.any(|run| run.scheduled_at == self.root.due_at && self.ledger.earlier_ledger().is_adopted(run.id))
     }
 
     /// Whether the family begins with a later step, as it does when retention has deleted the run of the root.
-    fn lacks_row_of_root(&self) -> bool {
+    pub(super) fn lacks_row_of_root(&self) -> bool {
         let Some(first) = self.counted_run(self.root.job_id) else { return false };
         first.flow.as_ref().is_some_and(|place| place.step > 0)
     }

@@ -1,14 +1,16 @@
 //! Finds the flow in which a repair runs, and selects its steps.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow_ledger::{End, Group, Member, RepairAction, Request, Selection};
+use chrono_flow_ledger::{End, Group, Member, PastFlow, Repair, RepairAction, Request, Selection};
 use chrono_flow_model::occurrences::history::has_steps;
 use chrono_flow_model::runs::timer::KEY_ENTRY;
 use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunId, RunState, Values};
 
 use super::plan::Objection;
 use super::planner::{Origin, Planner};
+use super::request_keys;
 
 /// An action with its flow, before the checks that need both.
 pub(super) struct Draft {
@@ -65,6 +67,13 @@ impl Step<'_> {
 }
 
 impl Draft {
+    pub fn new(id: RunId, source: Source, flow: Group, action: RepairAction) -> Draft {
+        // A lost step that has turned out to be a success counts as one from here on.
+        let flow = action.base(flow);
+        let selections = action.select(&flow);
+        Draft { id, source, flow, action, selections }
+    }
+
     /// Parents come before their children.
     pub fn steps(&self) -> impl Iterator<Item = Step<'_>> {
         let numbered = self.flow.members.iter().zip(&self.selections).zip(0..);
@@ -116,14 +125,25 @@ impl Planner<'_> {
         if matches!(action, RepairAction::RepeatOnly(_)) {
             action = RepairAction::RepeatOnly(with_steps_between(&flow, &action));
         }
-        // A lost step that has turned out to be a success counts as one from here on.
-        let flow = action.base(flow);
-        let selections = action.select(&flow);
-        Ok(Draft { id, source, flow, action, selections })
+        Ok(Draft::new(id, source, flow, action))
+    }
+
+    pub(super) fn command(&self, draft: Draft, past: Option<PastFlow>, request: Request) -> Repair {
+        Repair {
+            at: self.now,
+            request,
+            flow: draft.id,
+            action: draft.action,
+            past,
+            checked_at: Some(self.ledger.applied()),
+            overtaken: Vec::new(),
+            request_keys: request_keys::kept(self.ledger, &self.family.runs),
+            defaults: BTreeMap::new(),
+        }
     }
 
     /// Rebuilds a flow from the runs that count. The history must have one for each step.
-    fn recorded_flow(&self, id: RunId) -> Result<Group, Objection> {
+    pub(super) fn recorded_flow(&self, id: RunId) -> Result<Group, Objection> {
         let root = self.counted_run(self.root.job_id).ok_or(Objection::StepsUnknown)?;
         let mut steps = Vec::new();
         for occurrence in self.family.occurrences.iter().filter(|occurrence| occurrence.flow_id == Some(id)) {
@@ -144,7 +164,7 @@ impl Planner<'_> {
         Ok(Group { resumes: last_round.unwrap_or(0), ..self.group_of(steps, root) })
     }
 
-    fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
+    pub(super) fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
         let root = self.counted_run(self.root.job_id).ok_or(Objection::StepsUnknown)?;
         let has_later_steps = match self.origin() {
             Origin::Schedule | Origin::Timer => true,

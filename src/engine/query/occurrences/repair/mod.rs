@@ -1,4 +1,7 @@
-//! Plans a repeat or a mark, or refuses it (PROTOCOL K4). Pure.
+//! Plans a repair, a repeat or a mark, or refuses it (PROTOCOL K4, K8). Pure.
+//!
+//! [`Planner::decide`] in `work_left` plans `repair`. `choice` chooses its steps, and `doubts` finds the reasons to stop it. The rest of this
+//! header is about repeats and marks, with which it shares the other files.
 //!
 //! A repair opens one more round of a flow. A whole repeat gets a new flow, with today's edges. Any other repair goes on in the flow
 //! that gave the result. If the ledger has forgotten that flow, the plan rebuilds it from the history. The planner never guesses: if the
@@ -16,6 +19,8 @@
 
 mod action;
 mod checks;
+mod choice;
+mod doubts;
 mod draft;
 mod notes;
 mod past;
@@ -23,17 +28,19 @@ mod plan;
 mod planner;
 mod request_keys;
 mod values;
+mod work_left;
 
-use std::collections::BTreeMap;
-
-use chrono_flow_ledger::{PastFlow, Repair, RepairAction, Request};
+use chrono_flow_ledger::{RepairAction, Request};
 use chrono_flow_model::{RepairRequest, Run};
 
 pub use checks::drained_after_failure;
+pub use chrono_flow_ledger::QueuedRepair;
+pub use doubts::{Context, Later};
+use draft::Source;
 pub use draft::new_flow_id;
-use draft::{Draft, Source};
 pub use plan::{Objection, RepairPlan};
 pub use planner::Planner;
+pub use work_left::{Decision, Wish, WorkLeft};
 
 impl Planner<'_> {
     /// `run` is the one that the request names. The caller adds what needs more reads of the database: `Repair::overtaken`,
@@ -48,7 +55,7 @@ impl Planner<'_> {
 
         let past = match draft.source {
             Source::Ledger => None,
-            Source::History | Source::TodaysEdges => Some(self.past_flow(&draft)?),
+            Source::History | Source::TodaysEdges => Some(self.complete_past_flow(&draft)?),
         };
         let defaulted = if let RepairAction::MarkDone { values, .. } = &draft.action {
             self.check_values_of_mark(&draft, past.as_ref(), values)?
@@ -71,19 +78,5 @@ impl Planner<'_> {
             undone_by: self.steps_that_may_have_undone_work(&draft),
             command: Some(self.command(draft, past, request)),
         })
-    }
-
-    fn command(&self, draft: Draft, past: Option<PastFlow>, request: Request) -> Repair {
-        Repair {
-            at: self.now,
-            request,
-            flow: draft.id,
-            action: draft.action,
-            past,
-            checked_at: Some(self.ledger.applied()),
-            overtaken: Vec::new(),
-            request_keys: request_keys::kept(self.ledger, &self.family.runs),
-            defaults: BTreeMap::new(),
-        }
     }
 }

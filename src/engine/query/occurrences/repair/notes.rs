@@ -45,7 +45,7 @@ impl Planner<'_> {
         paused.map(|step| self.name(step.member)).collect()
     }
 
-    fn is_paused(&self, job: JobId) -> bool {
+    pub(super) fn is_paused(&self, job: JobId) -> bool {
         let Some(job) = self.ledger.packed_job(job) else { return false };
         let head = job.head();
         !head.is_enabled || self.ledger.paused_until(head.name) > Some(self.now)

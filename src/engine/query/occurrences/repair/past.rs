@@ -30,12 +30,27 @@ impl OldParameters {
     }
 }
 
+/// A parameter of a step that may run. An earlier step may have written its value, and the history lacks that.
+pub(super) struct GoneValue {
+    pub job: JobId,
+    pub parameter: String,
+}
+
 impl Planner<'_> {
-    pub(super) fn past_flow(&self, draft: &Draft) -> Result<PastFlow, Objection> {
+    /// Refuses if a value is gone.
+    pub(super) fn complete_past_flow(&self, draft: &Draft) -> Result<PastFlow, Objection> {
+        let (past, gone) = self.past_flow(draft);
+        let Some(GoneValue { job, parameter }) = gone.into_iter().next() else { return Ok(past) };
+        let step = draft.steps().find(|step| step.job() == job).map(|step| self.name(step.member)).unwrap_or_default();
+        Err(Objection::ValueGone { step, parameter })
+    }
+
+    pub(super) fn past_flow(&self, draft: &Draft) -> (PastFlow, Vec<GoneValue>) {
+        let (parameters, gone) = self.parameters_of_steps(draft);
         let undone = self.family.occurrences.iter().filter(|occurrence| occurrence.verdict().leaves_timer_undone());
         let with_work = self.family.runs.iter().filter(|run| Verdict::of_run(run) == Verdict::DONE);
-        Ok(PastFlow {
-            parameters: self.parameters_of_steps(draft)?,
+        let past = PastFlow {
+            parameters,
             steps: draft.flow.clone(),
             parts: self.unfinished_fan_outs(draft),
             moved_from: self.root.moved_from,
@@ -44,7 +59,8 @@ impl Planner<'_> {
             worker: self.worker_of_flow(),
             undone: undone.map(|occurrence| occurrence.job_id).collect(),
             had_work: with_work.map(|run| run.job_id).collect(),
-        })
+        };
+        (past, gone)
     }
 
     /// None in a new flow. In a whole repeat, the history has a run of `load`, but that run belongs to the old flow.
@@ -83,11 +99,12 @@ impl Planner<'_> {
     }
 
     /// The parameters that stand in for the values of steps that don't run again, by step.
-    fn parameters_of_steps(&self, draft: &Draft) -> Result<BTreeMap<u32, Values>, Objection> {
+    fn parameters_of_steps(&self, draft: &Draft) -> (BTreeMap<u32, Values>, Vec<GoneValue>) {
         let mut parameters = BTreeMap::new();
+        let mut gone = Vec::new();
         // Only a success writes values. If the repair keeps none, no value is lost.
         if !draft.steps().any(Step::is_kept_success) {
-            return Ok(parameters);
+            return (parameters, gone);
         }
         // The parameters of the root are those of the flow.
         for step in draft.steps().skip(1) {
@@ -97,31 +114,28 @@ impl Planner<'_> {
             if self.has_newer_ancestor(draft, step, run) {
                 old.mark_all_as_gone();
             }
-            self.check_none_is_gone(draft, step, old.gone)?;
+            gone.extend(self.missed_by(draft, step, old.gone));
             if !old.known.is_empty() {
                 parameters.insert(step.number, old.known);
             }
         }
-        Ok(parameters)
+        (parameters, gone)
     }
 
-    /// Refuses if the step may run, and would then lack one of these parameters.
-    fn check_none_is_gone(&self, draft: &Draft, step: Step<'_>, mut gone: Vec<String>) -> Result<(), Objection> {
+    /// One of these parameters, if the step may run, and would then lack it.
+    fn missed_by(&self, draft: &Draft, step: Step<'_>, mut gone: Vec<String>) -> Option<GoneValue> {
         // A later resume can run any step that has work left, so it is not enough to look at the selected ones.
         let has_work_left = !step.member.has_succeeded() && !self.was_not_needed(step.job());
         if !step.is_selected() && !has_work_left {
-            return Ok(());
+            return None;
         }
         if let RepairAction::MarkDone { values, .. } = &draft.action {
             if draft.action.marks(step.job()) || handles_failure_of_marked(draft, step) {
-                return Ok(());
+                return None;
             }
             gone.retain(|name| !values.contains_key(name));
         }
-        match gone.pop() {
-            Some(parameter) => Err(Objection::ValueGone { step: self.name(step.member), parameter }),
-            None => Ok(()),
-        }
+        Some(GoneValue { job: step.job(), parameter: gone.pop()? })
     }
 
     /// Whether an ancestor that does not run again has run after this step. Somebody has repeated `extract` alone, so it may have

@@ -73,6 +73,14 @@ pub enum Objection {
     DoneAlready(Vec<String>),
     /// A repeat of the rest would run nothing.
     NoRest,
+    /// The edges rule out each step that has work left, or that the request names.
+    NothingWouldRun,
+    /// This step would have to run, and is paused.
+    Paused(String),
+    /// This step would have to run, and a parent of it was deleted.
+    ParentDeleted(String),
+    /// The job that had the schedule has become a step.
+    RootIsStep,
     /// The run to mark is one part of a fan-out.
     IsPart,
     /// The command to mark may still run on this silent worker.

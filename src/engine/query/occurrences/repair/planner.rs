@@ -7,6 +7,7 @@ use chrono_flow_ledger::{Ledger, Member};
 use chrono_flow_model::occurrences::history::{Edges, Family};
 use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunState, Trigger, UnixMs};
 
+#[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub ledger: &'a Ledger,
     /// With all parts of the flow that counts.

@@ -1,6 +1,7 @@
-//! Restricts occurrences and health to the jobs that the caller may see. `repairs` checks repeats and marks.
+//! Restricts occurrences and health to the jobs that the caller may see. `work_left` checks repairs, and `repairs` repeats and marks.
 
 mod repairs;
+mod work_left;
 
 use std::sync::Arc;
 

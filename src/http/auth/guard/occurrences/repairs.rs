@@ -10,7 +10,7 @@ use chrono_flow_model::limits::VALUES_BYTES_MAX;
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 use chrono_flow_model::{ErrorCode, JobId, Occurrence, Permit, RepairRequest, Repaired, RunId, Values};
 
-const SELECTED: &str = "all steps that would run";
+pub(super) const SELECTED: &str = "all steps that would run";
 
 /// A repair that the caller may begin. Its plan names no job that the caller may not see.
 struct AllowedRepair {
@@ -87,7 +87,7 @@ impl OccurrenceGuard<'_> {
     }
 
     /// Objections about values name a parameter of their step.
-    fn show_objection(&self, error: EngineError) -> EngineError {
+    pub(super) fn show_objection(&self, error: EngineError) -> EngineError {
         match self.for_flows().show_error(error) {
             EngineError::Flow(error) if error.has_hidden && error.disclosure() == Disclosure::NothingInRepair => {
                 self.lacks(Permit::Operate, SELECTED)

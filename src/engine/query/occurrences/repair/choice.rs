@@ -1,0 +1,140 @@
+//! Chooses the steps that `repair` runs (PROTOCOL K8).
+
+use chrono_flow_ledger::{Group, Member, Selection};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Cause, JobId, OccurrenceResult, On, Run, Stage, Trigger, Verdict};
+
+use super::planner::Planner;
+
+/// One entry for each step of a flow. Parents come before their children.
+pub(super) struct Choice<'a>(Vec<Chosen<'a>>);
+
+#[derive(Clone, Copy)]
+pub(super) struct Chosen<'a> {
+    pub member: &'a Member,
+    selection: Selection,
+    /// Its own work was done before this repair.
+    is_done: bool,
+    /// Its work is void, and so is all that was built on it.
+    starts_over: bool,
+    /// It runs if all steps before it succeed. A roll-back is selected, but not expected.
+    is_expected: bool,
+}
+
+impl Chosen<'_> {
+    pub fn is_selected(&self) -> bool {
+        self.selection.is_selected()
+    }
+
+    pub fn runs_anew(&self) -> bool {
+        self.selection == Selection::Anew
+    }
+
+    pub fn is_kept_success(&self) -> bool {
+        self.is_done && !self.is_selected()
+    }
+}
+
+impl<'a> Choice<'a> {
+    pub fn steps(&self) -> impl Iterator<Item = &Chosen<'a>> {
+        self.0.iter()
+    }
+
+    pub fn expected(&self) -> impl Iterator<Item = &Chosen<'a>> {
+        self.steps().filter(|step| step.is_expected)
+    }
+
+    pub fn kept(&self) -> impl Iterator<Item = &Chosen<'a>> {
+        self.steps().filter(|step| step.is_kept_success())
+    }
+
+    pub fn has(&self, job: JobId) -> bool {
+        self.steps().any(|step| step.member.job == job)
+    }
+
+    fn parents(&self, member: &Member) -> impl Iterator<Item = (On, &Chosen<'a>)> {
+        member.after.iter().filter_map(|edge| Some((edge.on, self.0.get(edge.step as usize)?)))
+    }
+
+    /// Whether the edges of a step hold if each step that runs succeeds.
+    fn holds_after_success(&self, member: &Member) -> bool {
+        self.parents(member).all(|(on, parent)| match on {
+            On::Success => parent.is_expected || parent.is_kept_success(),
+            On::Done | On::FlowEnd => true,
+            On::Failure | On::FlowFailure => false,
+        })
+    }
+}
+
+impl Planner<'_> {
+    /// The steps in `from` start over.
+    pub(super) fn choose<'a>(&self, flow: &'a Group, from: &[JobId]) -> Choice<'a> {
+        let mut choice = Choice(Vec::new());
+        for member in &flow.members {
+            let verdict = self.verdict_of_step(member.job);
+            let is_done = verdict.is_some_and(|verdict| verdict.result == OccurrenceResult::Done);
+            let was_not_needed = verdict.is_some_and(|verdict| !verdict.has_work_left());
+            let starts_over = from.contains(&member.job)
+                || self.was_rolled_back(member, verdict)
+                || choice.parents(member).any(|(_, parent)| parent.starts_over);
+
+            // A handler gets a new turn whenever the work that it is about runs again.
+            let handles_new_work = match member.stage() {
+                Stage::Ordinary => choice.parents(member).any(|(on, parent)| on == On::Failure && parent.is_selected()),
+                stage => choice.steps().any(|earlier| earlier.member.stage() < stage && earlier.is_selected()),
+            };
+            let follows_new_work = choice.parents(member).any(|(_, parent)| parent.is_selected());
+            let selection = if starts_over || handles_new_work || mutation::is(Mutation::ResumesEverything) {
+                Selection::Anew
+            } else if is_done || (was_not_needed && !follows_new_work) {
+                Selection::Kept
+            } else if member.has_succeeded() {
+                // The flow would take it for done, although the history does not.
+                Selection::Anew
+            } else {
+                Selection::Rest
+            };
+            let is_expected = selection.is_selected() && choice.holds_after_success(member);
+            choice.0.push(Chosen { member, selection, is_done, starts_over, is_expected });
+        }
+        choice
+    }
+
+    /// The verdict on the own command of a step. None if it was not in the flow.
+    pub(super) fn verdict_of_step(&self, job: JobId) -> Option<Verdict> {
+        if self.root.steps.is_empty() && job == self.root.job_id {
+            return Some(self.root.verdict());
+        }
+        self.root.steps.iter().find(|step| step.job_id == job).map(|step| step.verdict())
+    }
+
+    /// A fan-out that has failed keeps that result, although a handler has taken back its good parts.
+    fn was_rolled_back(&self, step: &Member, verdict: Option<Verdict>) -> bool {
+        let Some(verdict) = verdict else { return false };
+        if verdict.cause == Some(Cause::RolledBack) {
+            return true;
+        }
+        let is_half_done = verdict.has_work_left() && self.counted_run(step.job).is_some_and(Run::has_parts);
+        is_half_done && self.handlers_after(step.job).any(|handler| self.undoes(handler) == Some(true))
+    }
+
+    /// The runs of handlers that have started after the last try of a step, and may have taken back its work.
+    pub(super) fn handlers_after(&self, job: JobId) -> impl Iterator<Item = &Run> {
+        let own = self.counted_run(job).and_then(|run| run.flow.as_deref());
+        self.family.runs.iter().filter(move |run| {
+            let (Some(own), Some(place)) = (own, run.flow.as_deref()) else { return false };
+            let has_started = run.started_at.is_some() && run.trigger != Trigger::MarkDone;
+            let is_about_it = if Stage::of(&place.after).is_final() {
+                !Stage::of(&own.after).is_final()
+            } else {
+                place.after.iter().any(|edge| edge.on == On::Failure && edge.step == own.step)
+            };
+            has_started && is_about_it && place.id == own.id && place.resumes >= own.resumes
+        })
+    }
+
+    /// What the job of a handler says today. So an edit answers the doubt about work that has failed before it.
+    pub(super) fn undoes(&self, handler: &Run) -> Option<bool> {
+        self.ledger.job(handler.job_id)?.spec.undoes
+    }
+}

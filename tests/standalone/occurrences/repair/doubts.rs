@@ -1,0 +1,120 @@
+use serde_json::{Value, json};
+
+use super::{keeps_and_runs, states};
+use crate::api::instant;
+use crate::caller::text;
+use crate::occurrences::site::{Site, assert_has};
+
+fn commands(doubt: &Value) -> Vec<&str> {
+    doubt["ways_out"].as_array().unwrap().iter().map(|advice| text(&advice["command"])).collect()
+}
+
+fn force(site: &Site, job: &str, due: i64) {
+    site.repair(job, json!({"when": [instant(due)], "force": true}), 202);
+    site.ends(job, due, "done");
+}
+
+#[test]
+fn a_manual_run_with_the_same_parameters_is_a_doubt_that_all_leaves_out() {
+    let site = Site::new("{name: pay, parameters: {WHO: nobody}}");
+    let [old, due] = [site.fail_once("pay", "pay"), site.fail_once("pay", "pay")];
+    site.ends("pay", site.run_for("pay", "ann"), "done");
+    assert_eq!(states(&site.repair("pay", json!({"dry_run": true}), 200)), ["planned"]);
+
+    site.run_to("pay", "done");
+    let doubt = site.doubts("pay", due, "may_be_done");
+    assert_has(&doubt["text"], "the manual run");
+    assert_has(commands(&doubt)[0], &format!("run mark-done {}", site.run_id("pay", due)));
+    // One doubt stops all that are named.
+    site.repair("pay", json!({"when": [instant(old), instant(due)]}), 409);
+    assert_eq!(site.done("pay").len(), 2);
+    assert_eq!(states(&site.repair("pay", json!({"all": true}), 202)), ["started", "in_doubt"]);
+    site.ends("pay", old, "done");
+    force(&site, "pay", due);
+}
+
+#[test]
+fn a_failed_night_and_a_failed_try_by_hand_are_repaired_once() {
+    let site = Site::new("{name: pay}");
+    let due = site.fail_once("pay", "pay");
+    site.set("pay", "fail");
+    site.run_to("pay", "failed");
+    site.clear("pay", "fail");
+    assert_eq!(states(&site.repair("pay", json!({"all": true}), 202)), ["started", "in_doubt"]);
+    site.ends("pay", due, "done");
+    assert_eq!(states(&site.repair("pay", json!({"all": true}), 200)), ["in_doubt"]);
+    assert_eq!(site.done("pay"), [due]);
+}
+
+#[test]
+fn a_later_success_that_covers_the_span_is_a_doubt() {
+    let site = Site::new("{name: export, overlap: skip, env: {NOTE: $CHRONO_FLOW_LAST_SUCCESS_AT}}");
+    let first = site.fire_to("export", "done");
+    let due = site.fail_once("export", "export");
+    site.fire_to("export", "done");
+    assert_has(site.doubts("export", due, "may_be_done"), "everything since");
+    force(&site, "export", due);
+    assert_eq!(site.notes("export")[1..], [instant(first), instant(first)]);
+}
+
+#[test]
+fn a_handler_that_has_run_is_a_doubt_until_it_says_whether_it_undoes() {
+    let site = Site::new("{name: extract}\n{name: load, after: [extract]}\n{name: clean, after: [{job: extract, on: flow_end}]}");
+    let due = site.fail_once("extract", "load");
+    let doubt = site.doubts("extract", due, "may_be_gone");
+    assert_has(&doubt["text"], "`clean`");
+    assert!(commands(&doubt)[0].ends_with("--from extract"), "{doubt}");
+    let plan = |request: Value| keeps_and_runs(&site.repair("extract", request, 200)["occurrences"][0]);
+    assert_eq!(plan(json!({"from": "extract", "dry_run": true})), json!([[], ["extract", "load", "clean"]]));
+    site.patch("clean", json!({"undoes": false}));
+    assert_eq!(plan(json!({"dry_run": true})), json!([["extract"], ["load", "clean"]]));
+}
+
+#[test]
+fn a_done_step_that_has_left_for_a_new_one_is_a_doubt() {
+    let site = Site::new("{name: extract}\n{name: pay, after: [extract]}\n{name: mail, after: [extract]}");
+    let due = site.fail_once("extract", "mail");
+    site.delete("pay");
+    site.add("{name: payment, after: [extract]}");
+    assert_has(site.doubts("extract", due, "may_be_done"), "has left the flow");
+}
+
+#[test]
+fn a_lost_command_and_a_result_from_a_backup_are_doubts() {
+    let mut site = Site::new("{name: pay}\n{name: load}");
+    let failed = site.fail_once("load", "load");
+    site.set("pay", "hold");
+    let open = site.fire("pay");
+    site.wait_starts("pay", 1);
+    site.restore();
+    site.clear("pay", "hold");
+    site.ends("pay", open, "unknown");
+    assert_has(site.doubts("pay", open, "may_be_done"), "does not say");
+    assert_has(site.doubts("load", failed, "may_be_done"), "backup");
+    force(&site, "pay", open);
+
+    site.set("load", "hold");
+    let lost = site.fire("load");
+    site.wait_starts("load", 2);
+    site.server.kill();
+    site.server.wait_exit();
+    site.start_again();
+    site.ends("load", lost, "failed lost");
+    site.clear("load", "hold");
+    assert_has(site.doubts("load", lost, "may_still_run"), "was lost");
+    force(&site, "load", lost);
+}
+
+#[test]
+fn a_value_that_the_record_lacks_is_a_doubt() {
+    let mut site = Site::new("{name: extract}\n{name: load, after: [extract]}\n{name: mail, after: [load], parameters: {WHO: nobody}}");
+    site.set_values("extract", "WHO=ann");
+    let due = site.fail_once("extract", "load");
+    site.lose_ledger();
+    crate::server::eventually("the new ledger has begun", || site.history("extract").pop());
+    let doubt = site.doubts("extract", due, "may_be_gone");
+    assert_has(&doubt["text"], "`WHO`");
+    site.repair("extract", json!({"when": [instant(due)], "from": "extract"}), 202);
+    site.ends("extract", due, "done");
+    assert_eq!(site.notes("mail"), ["ann"]);
+}
