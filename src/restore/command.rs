@@ -20,8 +20,8 @@ use chrono_flow_model::text::shell::flag;
 use chrono_flow_platform::os::privacy;
 
 const ABOUT_TIMERS: &str = "timers that were deleted or replaced after the backup may be back, and later ones are missing. Its timers and \
-    deliveries that are due before jobs run again don't start, and are listed as unknown. This lists them, and says how to run those that the \
-    original has not run: chrono-flow repair JOB --all";
+    deliveries that are due before jobs run again don't start, and are listed as unknown. This lists them, and says how to run \
+    those that the original has not run: chrono-flow repair JOB --all";
 const ABOUT_HOOKS: &str = "deliveries that came after the backup are forgotten. If their senders repeat them, they run again";
 const ABOUT_CHANGES: &str = "All changes since the backup are lost: a job that was deleted or paused since then runs again, and \
     CHRONO_FLOW_LAST_SUCCESS_AT goes back.";

@@ -157,7 +157,7 @@ fn advise(ledger: &Ledger, run: &Run, detail: &Detail, date: Date) -> Option<Adv
         None => {}
     }
     let is_of_schedule = detail.key.is_none() && run.trigger != Trigger::Manual;
-    if is_of_schedule && advice::day_selects(&root, detail.moved_from.unwrap_or(run.scheduled_at), verdict) {
+    if is_of_schedule && advice::is_only_fire_of_day(&root, detail.moved_from.unwrap_or(run.scheduled_at)) {
         return Some(Advice::repair(name, advice::Work::Day(date)));
     }
     Some(Advice::repair(name, advice::Work::Run(run.id)))

@@ -8,11 +8,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::runs::verdict::Concern;
 use crate::schedule::{JobFires, LocalClock};
 use crate::text::shell::{flag, operand};
 use crate::time::DAY_MS;
-use crate::{Cause, Date, Job, JobId, Occurrence, RunId, Times, UnixMs, Verdict};
+use crate::{Date, Job, JobId, Occurrence, RunId, Times, UnixMs};
 
 use super::repairs::ALL_WITHOUT_SINCE_MAX;
 
@@ -44,7 +43,7 @@ impl Work {
     pub fn of(it: &Occurrence, root: Option<&Job>) -> Work {
         let fire = it.moved_from.unwrap_or(it.due_at);
         match (root, it.date) {
-            (Some(root), Some(date)) if !it.is_manual && day_selects(root, fire, it.verdict()) => Work::Day(date),
+            (Some(root), Some(date)) if !it.is_manual && is_only_fire_of_day(root, fire) => Work::Day(date),
             _ => Work::Run(it.run_id),
         }
     }
@@ -58,10 +57,9 @@ impl Work {
     }
 }
 
-/// Whether a date selects the work for this fire of the schedule, and for no other. [`Work::of`] decides by this.
-pub fn day_selects(root: &Job, fire: UnixMs, verdict: Verdict) -> bool {
-    // A date leaves out work that somebody has cancelled or excused. A step that only followed its parent may be such work.
-    if !matches!(verdict.concern(), Concern::Failure | Concern::Missed) || verdict.cause == Some(Cause::Upstream) {
+/// Whether its date names this fire, and no other work. Without a schedule, a date also means the manual runs and timers of that day.
+pub fn is_only_fire_of_day(root: &Job, fire: UnixMs) -> bool {
+    if root.spec.schedule.is_none() {
         return false;
     }
     let Ok(fires) = JobFires::since_ever(root) else { return false };
@@ -134,32 +132,22 @@ fn repair_command(job: &str, work: Work, options: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{JobSpec, OccurrenceResult};
+    use crate::JobSpec;
 
-    const FAILED: Verdict = Verdict::new(OccurrenceResult::Failed, Cause::Failed);
-
-    fn selects(schedule: &str, fire: &str, verdict: Verdict) -> bool {
+    fn is_alone(schedule: &str, fire: &str) -> bool {
         let spec = JobSpec { time_zone: "Europe/Berlin".into(), ..JobSpec::new("a", schedule, "true") };
         let at = UnixMs(1_790_000_000_000);
         let root = Job { id: JobId(1), revision: 1, created_at: at, updated_at: at, effective_from: at, spec };
-        day_selects(&root, fire.parse().unwrap(), verdict)
+        is_only_fire_of_day(&root, fire.parse().unwrap())
     }
 
     #[test]
     fn a_date_names_work_only_if_it_is_the_only_due_time_of_its_day() {
-        assert!(selects("0 2 * * *", "2026-01-05T02:00:00+01:00", FAILED));
-        assert!(selects("0 12 * * *", "2026-03-29T12:00:00+02:00", FAILED), "23 hours after the fire before");
-        assert!(!selects("0 0,23 * * *", "2026-01-05T00:00:00+01:00", FAILED));
-        assert!(!selects("0 0,23 * * *", "2026-01-05T23:00:00+01:00", FAILED));
-        assert!(!selects("0 3 * * *", "2026-01-05T02:00:00+01:00", FAILED), "the schedule was edited");
-    }
-
-    #[test]
-    fn a_date_does_not_name_work_that_was_left_out_on_request() {
-        use OccurrenceResult::{Excused, Incomplete, Missed};
-        for (result, cause) in [(Excused, Cause::Paused), (Incomplete, Cause::Requested), (Missed, Cause::Upstream)] {
-            assert!(!selects("0 2 * * *", "2026-01-05T02:00:00+01:00", Verdict::new(result, cause)), "{cause:?}");
-        }
+        assert!(is_alone("0 2 * * *", "2026-01-05T02:00:00+01:00"));
+        assert!(is_alone("0 12 * * *", "2026-03-29T12:00:00+02:00"), "23 hours after the fire before");
+        assert!(!is_alone("0 0,23 * * *", "2026-01-05T00:00:00+01:00"));
+        assert!(!is_alone("0 0,23 * * *", "2026-01-05T23:00:00+01:00"));
+        assert!(!is_alone("0 3 * * *", "2026-01-05T02:00:00+01:00"), "the schedule was edited");
     }
 
     #[test]

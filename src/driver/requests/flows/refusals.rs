@@ -157,7 +157,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::ValuesChanged(step) => FlowError::new(
             ErrorCode::ValuesChanged,
             "an earlier step has written other values since some parts of this step succeeded",
-            "To run all its parts again: chrono-flow run resume RUN --from STEP",
+            "To run all its parts again: chrono-flow repair JOB --run RUN --from STEP",
         )
         .about(names(ledger, [step])),
         Unfit::AfterFinalStep(other) => FlowError::new(

@@ -37,7 +37,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::FlowUnknown => FlowError::new(
             ErrorCode::HistoryUnknown,
             "the history does not say whether this manual run had later steps",
-            "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow run again RUN",
+            "To repeat it with them, name its job in `from`. To run the job alone: chrono-flow job run JOB",
         ),
         Objection::ValuesUnknown => FlowError::new(
             ErrorCode::ValuesGone,
@@ -59,7 +59,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::MessageGone(target) => FlowError::new(
             ErrorCode::ValuesGone,
             format!("the target `{target}` starts this job, and the variables of its message are not kept"),
-            "To run it without a message: chrono-flow run again RUN",
+            "To run it without a message: chrono-flow job run JOB",
         ),
         Objection::ValueMissing { step, parameter } => {
             let advice = "Give the value that the command would have written. If a step in between writes it, give an empty one";

@@ -1,6 +1,7 @@
 //! `GET /jobs/{id}/explain`: fetches the facts from which `crate::why` explains why a job ran, or did not run.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::StatusCode;
 
@@ -15,10 +16,11 @@ use chrono_flow_api::parameters::EXPLAIN_AT;
 use chrono_flow_api::views::jobs::timers::TimerState;
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_interface::OccurrenceQuery;
+use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, RepairJob};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::time::{DAY_MS, MINUTE_MS};
 use chrono_flow_model::{
-    AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason, Run,
+    AuditRecord, BackfillRequest, DeadlineState, JobId, JobRecord, Occurrence, OccurrenceResult, Only, Overlap, Permit, Reason, Run, RunId,
     RunState, UnixMs,
 };
 use chrono_flow_store::{RunFilter, RunSelection, StoreError};
@@ -32,6 +34,8 @@ const STEPS_MAX: usize = 50;
 const STEP_WARNINGS_MAX: usize = 5;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * DAY_MS;
+/// The answer waits this long for the plan of a repair.
+const PLAN_WAIT: Duration = Duration::from_secs(2);
 
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
@@ -77,9 +81,10 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         facts = read(context, id, to, None).await?.unwrap_or(facts);
     }
     facts.timers = timers;
-    if why::run_to_repair(&facts).is_some() {
+    if let Some(run) = why::run_to_repair(&facts).map(|run| run.id) {
         let root = context.engine.for_flows().job_flow(id).steps.first().and_then(|root| root.job_id);
         facts.root_job = root.and_then(|root| context.engine.job(root));
+        facts.repair = plan_repair(context, id, run).await;
     }
     facts.needs_operator = !context.caller.rights.over_any().has(Permit::Operate);
     let mut explanation = Explanation { at, ..why::explain(&facts) };
@@ -110,6 +115,14 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         explanation.advice.extend(warnings_of_steps(context, id));
     }
     Ok(Some(explanation))
+}
+
+/// None if the caller may not repair it, or the plan takes too long.
+async fn plan_repair(context: &Context, job: JobId, run: RunId) -> Option<OccurrenceRepair> {
+    let asked = RepairJob { run: vec![run], dry_run: true, ..RepairJob::default() };
+    let engine = context.engine.for_occurrences();
+    let planned = tokio::time::timeout(PLAN_WAIT, engine.repairs(job, asked, context.caller.requester(None))).await;
+    planned.ok()?.ok()?.occurrences.pop()
 }
 
 fn warnings_of_steps(context: &Context, root: JobId) -> Vec<String> {
