@@ -20,7 +20,7 @@ fn draws(browser: &Browser, words: &str) {
 
 #[test]
 #[ignore = "needs Chromium"]
-fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
+fn a_user_builds_a_flow_watches_it_fail_repairs_it_and_deletes_its_parents() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
@@ -69,10 +69,12 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     browser.click(".cells .failed a");
     browser.sees("shard 2 of a fan-out");
     browser.click(".again summary");
-    browser.sees("Run only this job again, all parts");
+    browser.sees("Run only this job now, all parts");
     browser.click(".again summary");
     api.patch(&split, json!({"command": "true"}));
-    browser.press("Resume the flow");
+    browser.press("Repair…");
+    browser.sees("etl/split, etl/load");
+    browser.press("Repair");
     draws(&browser, "etl/load: Succeeded");
     assert_eq!(browser.eval("document.querySelectorAll('tr.slowest').length"), 3);
     browser.resize(390, 800);
@@ -112,7 +114,7 @@ fn a_failure_after_a_successful_root_shows_until_a_resume_mends_it() {
     let page = shows("/ui/", "2 flows failed in a later step");
     assert!(page.contains(&format!("{newest}\">Show the newest")) && !page.contains(&api.runs_of(&undo)[0].id), "{page}");
     shows("/ui/jobs/2", ">2 failed<");
-    for text in ["a/undo: Not needed", "a/next: Skipped", "<code>a/work</code>", "have succeeded: <b><bdi>a/clean<", "Run the flow again"] {
+    for text in ["a/undo: Not needed", "a/next: Skipped", "<code>a/work</code>", "Repair…", "Run the flow now"] {
         shows(&newest, text);
     }
     let page = shows("/ui/jobs/3", "reports its failures");

@@ -13,6 +13,7 @@ mod lists;
 mod occurrences;
 mod output;
 mod proxied;
+mod repairs;
 mod restored;
 mod runner;
 mod runs;

@@ -72,7 +72,7 @@ fn nothing_is_green_after_a_failed_night_and_each_team_sees_its_part() {
     night.shows("/ui/jobs/1", &[">1 failed<", cause], &["1 done"]);
     night.shows("/ui/jobs/1?days=7", &["<b>1</b> failed", cause], &["1 succeeded", ">Done<"]);
     night.shows("/ui/jobs/3", &["It did not run, because an earlier step was not done."], &["state succeeded"]);
-    night.shows(&night.page(""), &["Repeat for ", "Mark as done…", "Run again for now", "Resume the flow"], &["button primary"]);
+    night.shows(&night.page(""), &["Repair…", "Mark as done…", "It does not do the work for"], &["Run again for", "Resume", "Repeat"]);
     night.shows(&night.why(&night.root), &["Its step `night/load` failed.", r#""result":"failed""#, "chrono-flow repair"], &["mark-done"]);
 
     let token = json!({"name": "sales", "grants": [{"role": "viewer", "folder": "sales"}]}).to_string();
@@ -80,12 +80,15 @@ fn nothing_is_green_after_a_failed_night_and_each_team_sees_its_part() {
     let page = api.call("GET", "/ui/", &[("authorization", &*bearer)], None).text;
     assert!(page.contains("Needs attention <span>1<") && page.contains(">Missed<") && !page.contains("night/extract"), "{page}");
 
-    api.patch(&night.publish, json!({"is_enabled": false}));
-    night.shows(&night.page("/repeat"), &["are stale: <b><bdi>sales/publish<", "will not run: <b><bdi>sales/publish<"], &[]);
+    night.shows(
+        &night.page("/repair"),
+        &["Keep</dt><dd><bdi>night/extract<", "Run</dt><dd><bdi>night/load</bdi>, <bdi>sales/publish<"],
+        &[],
+    );
 }
 
 #[test]
-fn no_resume_is_offered_after_a_backfill_has_done_the_work() {
+fn no_repair_is_offered_after_a_backfill_has_done_the_work() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
@@ -96,7 +99,7 @@ fn no_resume_is_offered_after_a_backfill_has_done_the_work() {
     let backfill = json!({"from": instant(due_ms), "until": instant(due_ms + 1), "only": "failed"});
     api.call("POST", "/jobs/1/backfills", &[], Some(&backfill.to_string())).expect(201);
     ends_as(&api, &night.root, "done");
-    night.shows(&night.page(""), &[r#"data-result="done""#, "Show the run that counts"], &["Resume", "Mark as done"]);
+    night.shows(&night.page(""), &[r#"data-result="done""#, "Show the run that counts"], &["Repair…", "Mark as done"]);
     for job in [&night.root, &night.load, &night.publish] {
         night.shows(&night.why(job), &[r#""result":"done""#], &["chrono-flow repair", "mark-done"]);
     }
@@ -167,7 +170,7 @@ fn confirmation(page: &str) -> String {
 }
 
 #[test]
-fn the_cells_of_a_column_are_one_repair_and_each_refusal_is_shown() {
+fn the_cells_of_a_column_are_one_mark_and_each_refusal_is_shown() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
@@ -189,24 +192,21 @@ fn the_cells_of_a_column_are_one_repair_and_each_refusal_is_shown() {
     let [old, new] = [(); 2].map(|()| (start(&api, &root), ran("failed")).0);
     let ask = |form: &str| post(&api, server.address(), form);
 
-    let question = ask(&format!("do=cells_from&job=1&cell={new}.4"));
+    let question = ask(&format!("do=cells_mark&job=1&cell={new}.4"));
     assert!(question.contains("a parent is not done</dt><dd><bdi>e<"), "{question}");
-    let form = format!("do=cells_only&job=1&cell={old}.6&cell={new}.2&cell={new}.4");
+    let form = format!("do=cells_mark&job=1&reason=by+hand&cell={old}.6&cell={new}.3&cell={new}.4&cell={new}.5");
     let question = ask(&form);
-    assert!(question.contains("Runs</dt><dd><bdi>a</bdi>, <bdi>b</bdi>, <bdi>c</bdi></dd>") && question.contains("Refused"), "{question}");
+    assert!(question.contains("Marked as done</dt><dd><bdi>c</bdi>, <bdi>d</bdi></dd>") && question.contains("Refused"), "{question}");
     assert_eq!(ran("failed"), "");
     let confirmed = form + &confirmation(&question);
     let answer = ask(&confirmed);
-    assert!(answer.contains("1 of 2 repairs began") && answer.contains("A parent of this step"), "{answer}");
-    assert_eq!(ran("failed"), "abc");
-    assert!(ask(&confirmed).contains("0 of 2 repairs began"), "an old confirmation repeats nothing");
-
-    let form = format!("do=cells_mark&job=1&reason=by+hand&cell={new}.3&cell={new}.4&cell={new}.5");
-    ask(&(form.clone() + &confirmation(&ask(&form))));
+    assert!(answer.contains("1 of 2 due times were marked") && answer.contains("A parent of this step"), "{answer}");
     assert_eq!(ran("done"), "e");
+    assert!(ask(&confirmed).contains("0 of 2 due times were marked"), "an old confirmation marks nothing");
+
     let marked = ["failed", "succeeded by-hand mended"];
-    let repeated = ["succeeded", "succeeded mended"];
-    let rows = [marked, ["succeeded"; 2], repeated, repeated, marked, marked, ["skipped", "succeeded mended"]];
+    let kept = ["succeeded"; 2];
+    let rows = [marked, kept, kept, kept, marked, marked, ["skipped", "succeeded mended"]];
     assert_eq!(grid(&api.get("/ui/jobs/1").text), rows);
 }
 
@@ -252,9 +252,10 @@ fn a_phone_shows_the_end_of_the_failing_output_and_one_action_that_leads_past_a_
     }
     api.patch(&load, json!({"command": "true"}));
     browser.click("main .primary");
-    browser.sees("The final step etl/clean ran");
-    browser.click(".first-step input");
-    browser.press("Resume from this step");
+    browser.sees("Repair from etl/extract…");
+    browser.press("Repair from etl/extract…");
+    browser.sees("even if they are done");
+    browser.press("Repair");
     ends_as(&api, &root, "done");
     assert_eq!(api.runs_of(&root).len(), 2);
 }

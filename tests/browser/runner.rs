@@ -79,7 +79,7 @@ fn a_runner_signs_in_on_a_phone_fills_the_form_and_watches_the_output() {
     fs::write(place.path("go"), "").unwrap();
     browser.sees("7 files are gone");
     browser.sees("Start a new run…");
-    assert!(!browser.text().contains("Run the job again"), "one tap starts nothing");
+    assert!(!browser.text().contains("Run the job now"), "one tap starts nothing");
     inspect(&browser, "runner-output");
     browser.go("/ui/");
     browser.sees("CUSTOMER=c-1042");

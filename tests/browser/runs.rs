@@ -22,12 +22,12 @@ fn a_run_shows_its_parameters_and_runs_again_with_them_while_the_job_declares_th
         browser.sees("DAY=2026-12-14");
         browser.sees("MODE=full");
     }
-    browser.press("Run the job again");
+    browser.press("Run the job now");
     browser.until(&format!("!location.pathname.endsWith('{first}')"));
     browser.sees("loads 2026-12-14");
 
     api.patch(&job, json!({"parameters": {"DAY": null}}));
-    browser.press("Run the job again");
+    browser.press("Run the job now");
     browser.sees("the parameter DAY, which the job no longer declares");
     assert_eq!(api.runs().len(), 2);
 }

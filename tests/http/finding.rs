@@ -274,7 +274,7 @@ fn the_page_of_a_run_shows_what_ran_without_credentials() {
     server.record(&runs);
     let [program, request] = runs.each_ref().map(|run| server.get(&format!("/ui/runs/{}", run.id)).text());
     assert!(program.contains("<pre>echo 'a b'</pre>"), "{program}");
-    assert_eq!(link(&program, "Run again with other parameters"), format!("/ui/jobs/1/run?from={}", runs[0].id));
+    assert_eq!(link(&program, "Run now with other parameters"), format!("/ui/jobs/1/run?from={}", runs[0].id));
     assert!(request.contains("POST https://h.example/a?key=***\nX-A: ***\nX-B: (the secret b)<"), "{request}");
     assert!(!request.contains("other parameters"));
 }

@@ -10,7 +10,6 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
-use crate::why::is_worth_resuming;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
 use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::{
@@ -59,13 +58,8 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
     let (spec, job, of_instant) = (spec.as_ref(), job.as_ref(), &of_instant(&context, &run).await);
     let occurrences = &context.engine.for_occurrences().occurrences_with(id).await.unwrap_or_default();
-    let mut flow = if run.flow.is_some() { context.engine.for_flows().flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
-    if let Ok(Some(flow)) = &mut flow {
-        flow.is_resumable = is_worth_resuming(flow, occurrences);
-    }
+    let flow = if run.flow.is_some() { context.engine.for_flows().flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
     let flow = flow.as_ref().map(Option::as_ref).map_err(String::as_str);
-    let is_resumable = flow.is_ok_and(|flow| flow.is_some_and(|flow| flow.is_resumable));
-    let today = &if is_resumable { context.engine.for_flows().job_flow(run.job_id) } else { Default::default() };
     let moved = job
         .zip(run.moved_from)
         .and_then(|(job, from)| context.engine.for_calendars().agenda(job, None)?.marks().moves_from.get(&from).cloned());
@@ -90,7 +84,6 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         is_open_to_backfill,
         find,
         flow,
-        today,
         occurrences,
         excerpt: excerpt(&context, &run, flow.ok().flatten(), occurrences).await,
     };

@@ -19,4 +19,4 @@ mod timers;
 
 pub use explain::explain;
 pub use facts::{Facts, Present, Timers, job_of};
-pub use occurrence::{is_worth_resuming, run_to_repair};
+pub use occurrence::run_to_repair;

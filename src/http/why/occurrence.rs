@@ -4,7 +4,7 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::occurrence::MAY_BE_REPAIRED;
 use chrono_flow_model::occurrences::repairs::RepairState;
-use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
+use chrono_flow_model::{Cause, Occurrence, OccurrenceResult, Reason, Run, Trigger, Verdict};
 
 use super::facts::Facts;
 
@@ -90,11 +90,4 @@ fn can_be_marked(run: &Run, verdict: Verdict) -> bool {
     // The server refuses to mark a step that has outlived its flow (PROTOCOL C7).
     let has_lost_flow = run.trigger == Trigger::After && run.flow.is_none();
     has_failed_itself && !has_lost_flow
-}
-
-/// Whether a flow can be resumed, and no other flow does its work, or has done it. `occurrences` are in the order of the steps.
-pub fn is_worth_resuming(flow: &Flow, occurrences: &[Occurrence]) -> bool {
-    let Some(root) = occurrences.first() else { return flow.is_resumable };
-    let is_replaced = root.flow_id != Some(flow.id) && matches!(root.result, OccurrenceResult::Done | OccurrenceResult::Open);
-    flow.is_resumable && !is_replaced
 }

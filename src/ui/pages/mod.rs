@@ -2,7 +2,7 @@
 //!
 //! - `overview`, `jobs`, `job`, `runs`, `run`, `locks`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
 //! - `calendars`: their list and their days. `coming`: the next runs of a job, with skips and moves. `backfills`: their progress.
-//! - `occurrences`: the results of due times. `repair`: the forms that repeat one, or mark it as done.
+//! - `occurrences`: the results of due times. `repair`: the pages that repair them, or mark them as done.
 //! - `files`: importing and exporting. `flow`: the pictures of flows and fan-outs.
 //! - `policy`: the limits of a folder. `secrets`: the stored ones. `hooks`: their list and their form.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.

@@ -9,7 +9,7 @@ use chrono_flow_model::fates::step_of;
 use chrono_flow_model::occurrences::occurrence::redone_warning;
 use chrono_flow_model::runs::ending::{note, span};
 use chrono_flow_model::text::capital;
-use chrono_flow_model::{Cause, Concern, Fates, Occurrence, OccurrenceResult, Run, RunState, Verdict};
+use chrono_flow_model::{Cause, Concern, Date, Fates, Occurrence, OccurrenceResult, Run, RunState, UnixMs, Verdict};
 
 pub const ROWS_MAX: usize = 20;
 
@@ -70,8 +70,12 @@ fn took(occurrence: &Occurrence) -> Option<String> {
 
 /// The due time by the reader's clock, and the day that the commands get, if that is another.
 pub fn due(occurrence: &Occurrence, clock: &Clock) -> String {
-    let other = occurrence.date.filter(|date| *date != clock.date(occurrence.due_at));
-    clock.with_day(occurrence.due_at) + &other.map_or(String::new(), |date| format!(" (job's day {date})"))
+    due_on(occurrence.due_at, occurrence.date, clock)
+}
+
+pub fn due_on(due_at: UnixMs, date: Option<Date>, clock: &Clock) -> String {
+    let other = date.filter(|date| *date != clock.date(due_at));
+    clock.with_day(due_at) + &other.map_or(String::new(), |date| format!(" (job's day {date})"))
 }
 
 /// The due time, and the duration of all the work.

@@ -25,11 +25,9 @@ pub fn flows(user: &mut User, api: &Api) {
     };
     let (root, child) = (format!("/ui/jobs/{}", job("flow/a", &[])), job("flow/b", &["flow/a"]));
     user.has_changed(2);
-    for (page, action) in
-        [(&*root, "run_flow"), (&format!("{root}/run"), "start_flow"), ("", "again_flow"), ("", "resume_flow"), ("", "resume_from")]
-    {
+    for (page, action) in [(&*root, "run_flow"), (&format!("{root}/run"), "start_flow"), ("", "again_flow")] {
         user.uses(Form::at(page, format!("[value={action}]")), &has("[value=cancel_flow]"));
-        user.uses(Form::at("", "[value=cancel_flow]").slow(), &has("[value=resume_flow]"));
+        user.uses(Form::at("", "[value=cancel_flow]").slow(), &has("a.primary[href$='/repair']"));
     }
     user.uses(Form::at(format!("{root}/delete"), YES), "location.pathname === '/ui/jobs'");
     assert_eq!(api.get(&format!("/jobs/{child}")).expect(200)["deleted_links"], json!(["flow/a"]));
@@ -48,24 +46,24 @@ pub fn repairs(user: &mut User, api: &Api) {
         eventually(result, || Some(api.get(&format!("/runs/{first}/occurrence")).json()).filter(|it| it["result"] == result))
     };
     let page = |name: &str| format!("/ui/runs/{}/{name}", ends_as("failed")["step"]["run_id"].as_str().unwrap());
-    for action in ["repeat", "repeat_only", "repeat_from"] {
-        user.uses(Form::at(page("repeat"), format!("[value={action}]")), &has("#story"));
+    for query in ["", "?again=true"] {
+        user.uses(Form::at(page("repair") + query, "[value=repair]"), &has("#story"));
     }
     let mark = Form::at(page("mark-done"), "[value=mark_done]").with("reason", "Loaded by hand").with("values", "ROWS=7");
     user.uses(mark.refusing("values", "COLUMNS=7", "no later step"), &says("Loaded by hand"));
     ends_as("done");
-    assert_eq!(api.runs_of(&step).iter().filter(|run| run.state == "failed").count(), 4);
+    assert_eq!(api.runs_of(&step).iter().filter(|run| run.state == "failed").count(), 3);
     assert_eq!(api.get(&format!("/jobs/{}/occurrences", last["id"])).json()[0]["parameters"]["ROWS"], "7");
 
-    // The second repeat fails again, and leaves work for the mark.
     let grid = format!("/ui/jobs/{}?select=true", root["id"]);
     let column = ends_as("done")["run_id"].as_str().unwrap().to_owned();
     let cell = |job: &Value, action: &str| Form::at(&grid, format!("[value={action}]")).with("cell", format!("{column}.{}", job["id"]));
     let confirm = "#confirm-cells .primary";
-    for (job, action, result) in [(&last, "cells_from", "done"), (&step, "cells_only", "failed")] {
-        user.uses(cell(job, action).confirmed_by(confirm), &has("[data-live=grid]"));
-        ends_as(result);
-    }
+    user.uses(cell(&step, "cells_repair").changing(0), &says("Run again…"));
+    // The step fails again, and leaves work for the mark.
+    let again = user.browser.eval("document.querySelector('[href$=\"again=true\"]').getAttribute('href')");
+    user.uses(Form::at(again.as_str().unwrap(), "[value=repair]"), &has("#story"));
+    ends_as("failed");
     user.uses(cell(&step, "cells_mark").changing(0), &has(confirm));
     user.uses(Form::at("", confirm).with("reason", "Loaded again"), &has("[data-live=grid]"));
     ends_as("done");
@@ -73,20 +71,18 @@ pub fn repairs(user: &mut User, api: &Api) {
     let command = "[ $CHRONO_FLOW_SHARD = 0 ]";
     let parts =
         api.create(json!({"name": "mend/parts", "command": command, "fan_out": {"shards": 2}, "worker_selector": {"stays": "yes"}}));
-    let after = json!([{"job": "mend/parts", "on": "flow_end"}]);
-    api.create(json!({"name": "mend/tidy", "command": "true", "after": after, "worker_selector": {"stays": "yes"}}));
     let half_done = start(api, &parts);
-    user.has_changed(3);
+    user.has_changed(2);
     let fails =
         || eventually("it fails", || (api.get(&format!("/runs/{half_done}/occurrence")).json()["result"] == "failed").then_some(()));
     fails();
     let run_of = |part: usize| api.get(&format!("/runs/{half_done}/flow")).json()["steps"][0]["parts"][part]["run_id"].clone();
     let before = [0, 1].map(run_of);
-    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repeat_rest]"), &has("#story"));
+    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=repair]"), &has("#story"));
     fails();
     assert_eq!([0, 1].map(|part| run_of(part) == before[part]), [true, false]);
-    let whole = api.get(&format!("/runs/{half_done}/flow")).json()["steps"][0]["run"]["id"].as_str().unwrap().to_owned();
-    user.uses(Form::at(format!("/ui/runs/{half_done}/repair"), "[value=resume_from]").with("run", whole), &has("#story"));
+    let from = format!("/ui/jobs/{}/repair?run={half_done}&from=mend/parts", parts["id"]);
+    user.uses(Form::at(from, "[value=repair]"), &has("#story"));
     fails();
     assert_ne!(run_of(0), before[0]);
 

@@ -19,7 +19,11 @@ pub fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
 pub fn assert_all_warn(site: &Site, due: i64, warning: &str) {
     let run = site.run_id("list", due);
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, warning);
+}
+
+/// The page with the plan of a repair.
+pub fn plan_page(site: &Site, run: &str) -> String {
+    site.admin.0.get(&format!("/ui/runs/{run}/repair")).text
 }
 
 pub fn repair(site: &Site, how: &str, run: &str) -> String {
@@ -80,7 +84,7 @@ fn an_edit_has_added_an_edge_between_two_steps() {
     let site = Site::new("{name: list}\n{name: load, after: [list]}\n{name: send, after: [list]}");
     let [(due, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["load", "send"]));
     site.patch("send", json!({"after": ["load"]}));
-    assert_has(site.admin.0.get(&format!("/ui/runs/{first}")).text, "Repair the flow…");
+    assert_has(plan_page(&site, &first), "Run</dt><dd><bdi>load</bdi>, <bdi>send</bdi></dd>");
     assert_all_warn(&site, due, WARNING);
     assert_has(repair(&site, "resume", &first), WARNING);
     assert_has(site.client().ok(&format!("run repeat {second} --from send 2>&1")), WARNING);
@@ -96,7 +100,7 @@ fn an_edit_has_moved_a_step_to_another_flow() {
         let (due, run) = fail(&site, &["send"]);
         site.patch("send", change);
         assert_all_warn(&site, due, WARNING);
-        assert_has(site.admin.0.get(&format!("/ui/runs/{}/repair", site.run_id("send", due))).text, WARNING);
+        assert!(!plan_page(&site, &run).contains("<bdi>send<"), "a repair follows the edges of today");
         assert_has(repair(&site, "resume", &run), WARNING);
     }
 }
@@ -112,9 +116,7 @@ fn an_edit_has_put_a_new_root_before_failed_work() {
         site.patch("list", json!({"after": ["fetch"], "schedule": null}));
         let run = site.run_id("list", due);
         assert_has(&site.why("list", due)["advice"], "backfill");
-        for page in ["repair", "repeat"] {
-            assert_has(site.admin.0.get(&format!("/ui/runs/{run}/{page}")).text, WARNING);
-        }
+        assert_has(plan_page(&site, &run), "backfill");
         site.client().fails(&format!("run repeat {run}"), WARNING);
         repair(&site, "repeat --from list", &run);
         assert_eq!((site.done("list"), site.started("fetch").len()), (vec![due], 0));
@@ -202,8 +204,7 @@ fn each_way_to_a_repair_warns_of_a_lost_step() {
 
     let run = site.run_id("list", due);
     assert_all_warn(&site, due, WARNING);
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repeat")).text, WARNING);
-    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
+    assert_has(plan_page(&site, &run), "may still run");
     let preview = || site.ask_backfill("list", &[due], json!({"only": "failed", "dry_run": true}), 200)["warnings"].to_string();
     eventually("the backfill has ended", || site.list("/backfills").pop().filter(|it| !it["ended_at"].is_null()));
     assert_has(preview(), "1 of these times were lost");
@@ -264,31 +265,6 @@ fn a_recovery_that_has_waited_names_no_time_that_was_repaired_meanwhile() {
     away.set(Manner::Answers(200));
     let recovery = eventually("the recovery comes", || away.taken().iter().map(|it| it.json()).find(|it| it["type"] == "job.recovery"));
     assert_eq!(not_done(&recovery["data"]), [left]);
-}
-
-#[test]
-fn a_page_that_was_opened_before_a_repair_repeats_nothing() {
-    let site = Site::new("{name: list}");
-    let origin = format!("http://{}", site.server.address());
-    let headers = [("Content-Type", "application/x-www-form-urlencoded"), ("Origin", &origin)];
-    let send = |form: &str| site.admin.0.form("/ui/do", &headers, form).status;
-    for (page, how) in [("repair", "repeat"), ("repair", "mark-done --reason paid"), ("repeat", "repeat")] {
-        let (due, run) = fail(&site, &["list"]);
-        let open = |page: &str| {
-            let text = site.admin.0.get(&format!("/ui/runs/{run}/{page}")).text;
-            let seen = text.split(r#"name="seen" value=""#).nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
-            format!("do=repeat&run={run}&seen={seen}")
-        };
-        let stale = open(page);
-        repair(&site, how, &run);
-        site.ends("list", due, "done");
-        assert_eq!(send(&stale), 409, "{page} {how}");
-
-        let fresh = open("repeat");
-        assert!(send(&fresh) < 400);
-        site.ends("list", due, "done");
-        assert_eq!(send(&fresh), 409, "a form that is sent again");
-    }
 }
 
 #[test]

@@ -138,8 +138,6 @@ fn a_resume_gets_the_new_default_and_warns() {
 
     assert_has(set_default(&site, "send", "new"), "default_changed");
     assert_all_warn(&site, due, OF_RESUME);
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, "Run only what is left");
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}")).text, OF_RESUME);
     assert_has(repair(&site, "resume", &run), OF_RESUME);
     assert_eq!(site.notes("send"), ["new"]);
     assert!(!set_default(&site, "send", "newer").contains("default_changed"));

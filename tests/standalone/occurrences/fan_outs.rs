@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::advice::{advised, paste_twice};
+use super::cautions::plan_page;
 use super::site::{NEVER, Site, assert_has, past_days};
 use crate::server::eventually;
 
@@ -17,7 +18,7 @@ fn after_the_roll_back_of_a_fan_out_all_advice_runs_all_its_parts() {
     site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], ""), "may have undone");
     let from_start = advised(&site.why("sum", due)["advice"], "--from sum");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
-    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
+    assert_has(plan_page(&site, &run), "Repair from <bdi>sum<");
 
     paste_twice(&site, &from_start);
     assert_eq!(["sum.0", "sum.1", "undo"].map(|command| site.started(command).len()), [2, 2, 1]);
@@ -228,8 +229,7 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
     let warning = "the lost work of pay, which may be done: part 1";
     assert_has(&site.why("pay", due)["advice"], "`pay` was lost with");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
-    assert!(!site.admin.0.get(&format!("/ui/runs/{run}")).text.contains(r#"value="resume_flow""#));
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}/repair")).text, "were lost, and may be done");
+    assert_has(plan_page(&site, &run), "may still run");
     site.client().fails(&format!("run repeat {run} --rest"), "add --unknown");
     site.clear("pay.1", "hold");
     site.set("pay.1", "fail");

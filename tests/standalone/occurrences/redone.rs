@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::cautions::plan_page;
 use super::site::{Site, assert_has};
 use crate::api::instant;
 use crate::caller::text;
@@ -42,8 +43,9 @@ fn a_manual_run_may_have_done_the_work_until_the_schedule_runs_again() {
     assert_has(site.why("pay", due), "may be done already");
     let span = format!("--from {} --until {}", instant(due), instant(due + 1_000));
     assert_has(site.client().ok(&format!("job backfill pay {span} --only failed --dry-run 2>&1")), WARNING);
-    for page in ["", "/repair", "/repeat"] {
-        assert_has(site.admin.0.get(&format!("/ui/runs/{run}{page}")).text, WARNING);
+    assert_has(site.admin.0.get(&format!("/ui/runs/{run}")).text, WARNING);
+    for part in ["may be done already", &format!("/ui/runs/{run}/mark-done"), "Run anyway…"] {
+        assert_has(plan_page(&site, &run), part);
     }
     site.client().ok(&format!("run repeat {old_run} --wait"));
     site.client().ok(&format!("run repeat {run} --unknown --wait"));

@@ -298,16 +298,6 @@ fn a_stale_step_is_not_repeated_with_its_old_values() {
 }
 
 #[test]
-fn the_page_of_a_repeat_names_the_steps_that_can_get_old_values() {
-    let site = Site::new("{name: bill}\n{name: pay, after: [bill]}\n{name: mail, after: [pay], parameters: {WHO: nobody}}");
-    site.set_values("pay", "WHO=ann");
-    let due = site.run_to("bill", "done");
-    let page = |job| site.admin.0.get(&format!("/ui/runs/{}/repeat", site.run_id(job, due))).text;
-    assert_has(page("pay"), "that no step writes anew: <b><bdi>mail<");
-    assert!(!page("bill").contains("writes anew"));
-}
-
-#[test]
 fn the_run_for_a_message_is_not_repeated_without_it() {
     let site = Site::new("{name: page}");
     site.admin.send("PUT /targets/pager", json!({"kind": "job", "job": "page"}), 201);

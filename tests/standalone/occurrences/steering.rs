@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::advice::advised;
+use super::cautions::plan_page;
 use super::site::{NEVER, Site, assert_has};
 use crate::server::eventually;
 
@@ -76,10 +77,9 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     assert_has(&site.why("pay", due)["advice"], "`tidy` has run");
     assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
     site.client().fails(&format!("run resume {run}"), &command);
-    let page = site.admin.0.get(&format!("/ui/runs/{run}/repair")).text;
-    assert_has(&page, "its parts that have succeeded (1) run again");
-    assert_has(site.admin.0.get(&format!("/ui/runs/{run}")).text, "its parts that have succeeded (1) run again");
-    assert_has(&page, r#"value="repeat_rest""#);
+    for part in ["<code>tidy</code> has run", "Repair from <bdi>pay<", "Run anyway…"] {
+        assert_has(plan_page(&site, &run), part);
+    }
 
     site.ask("repeat", "pay", due, json!({"rest": true, "only": "pay"}), 422);
     assert_has(site.client().ok(&format!("{command} --wait 2>&1")), "tidy may have undone");

@@ -17,7 +17,6 @@ use crate::pages::visit::Visit;
 use chrono_flow_interface::JobChange;
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{BackfillAction, ErrorCode, Folder, JobId, JobSpec, Pause, Permit, Revision, Run, RunId, RunState};
-use chrono_flow_ui::pages::repair::cells::Action;
 
 use super::{backfill, confirm, repair, start, timers};
 
@@ -49,19 +48,15 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         (action @ ("again" | "again_flow"), None) => return run_again(&context, run()?, action == "again_flow").await,
         ("cancel_flow", None) => drop(context.engine.for_flows().cancel_flow(run()?, context.caller.requester(None)).await?),
-        (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
-        ("repeat" | "repeat_from" | "repeat_only" | "repeat_rest" | "mark_done", None) => {
-            return repair::submit(&context, run()?, form).await;
-        }
-        ("cells_from", None) => return repair::cells::submit(visit, job()?, Action::RepeatFrom, form).await,
-        ("cells_only", None) => return repair::cells::submit(visit, job()?, Action::RepeatOnly, form).await,
-        ("cells_mark", None) => return repair::cells::submit(visit, job()?, Action::Mark, form).await,
+        ("repair", None) => return repair::plan::submit(visit, job()?, form).await,
+        ("mark_done", None) => return repair::mark::submit(&context, run()?, form).await,
+        ("cells_repair", None) => return repair::cells::repair(&context, job()?, form),
+        ("cells_mark", None) => return repair::cells::mark(visit, job()?, form).await,
         ("start" | "start_flow", None) => return start::submit(visit, job()?, form).await,
         (action @ ("skip" | "undo_skip"), None) => {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;
             context.engine.for_calendars().skip(job()?, Some(at), action == "undo_skip", context.caller.requester(None)).await?;
         }
-        ("repeat_timers", None) => return timers::undone::repeat(&visit, job()?, form).await,
         ("dismiss_timers", None) => return timers::undone::dismiss(&visit, job()?, form).await,
         ("backfill", None) => return backfill::start(&visit, job()?, form).await,
         ("pause_backfill", None) => backfill::steer(&context, form, BackfillAction::Pause).await?,
@@ -127,18 +122,6 @@ async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
         }
     };
     Ok(reply::redirect(&format!("/ui/runs/{}", started.run.id)))
-}
-
-/// Resumes the flow of a run, and leads to the first step that runs again.
-async fn resume(context: &Context, id: RunId, is_from_step: bool) -> Answer {
-    let mut from = None;
-    if is_from_step {
-        from = Some(history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id);
-    }
-    let flow = context.engine.for_flows().resume_flow(id, from, context.caller.requester(None)).await?;
-    let is_new = |run: &&Run| run.flow.as_ref().is_some_and(|place| place.resumes == flow.resumes);
-    let first = flow.steps.iter().filter_map(|step| step.run.as_ref()).find(is_new);
-    Ok(reply::redirect(&format!("/ui/runs/{}", first.map_or(id, |run| run.id))))
 }
 
 async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: &Form) -> Answer {

@@ -5,7 +5,7 @@ use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::{COLUMNS_MAX, Grid, folds};
 use chrono_flow_interface::{OccurrencePage, OccurrenceQuery};
-use chrono_flow_model::{Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
+use chrono_flow_model::{Cause, Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{GridPage, View};
 
@@ -13,6 +13,8 @@ use chrono_flow_ui::pages::job::{GridPage, View};
 const IDLE_RUNS_MAX: usize = 3_000;
 /// The list of occurrences goes through all parts. With more parts than this, each occurrence is found by its run.
 const PARTS_MAX: u32 = 100;
+/// The search for the newest due time goes past this many manual runs and closed days.
+const PASSED_OVER_MAX: usize = 10;
 
 pub async fn read(visit: &Visit<'_>, root: &Job, flow: &JobFlow, view: View) -> Result<GridPage, Problem> {
     // One more shows whether there are older ones.
@@ -30,6 +32,19 @@ pub fn last_if_all_is_well(context: &Context, page: &GridPage) -> Option<Occurre
     let is_well =
         all.all(|it| it.result != OccurrenceResult::Open) && context.engine.for_occurrences().jobs_in_trouble(Some(page.root)).is_empty();
     is_well.then(|| newest.clone())
+}
+
+/// The newest due time of a job, if it is not done and nobody has cancelled it. A later manual run does not change that.
+pub async fn undone_due(context: &Context, job: &Job) -> Option<Occurrence> {
+    if job.spec.schedule.is_none() && job.spec.at.is_none() && job.spec.after.is_empty() {
+        return None;
+    }
+    let query = OccurrenceQuery { limit: PASSED_OVER_MAX + 1, ..OccurrenceQuery::without_timers(job.id) };
+    // A job can be started without this advice.
+    let page = context.engine.for_occurrences().occurrences(query).await.ok()?;
+    // A day that a calendar closes has no work.
+    let newest = page.occurrences.into_iter().find(|it| !it.is_manual && it.cause != Some(Cause::Calendar))?;
+    if newest.needs_repair() { Some(newest) } else { None }
 }
 
 /// Enough occurrences for `count` entries, if idle neighbours are one. Each has `steps` runs.

@@ -77,6 +77,8 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         None => context.engine.for_occurrences().last_occurrences(&[job.id]).await?.pop(),
         known => known,
     };
+    let is_due_done = occurrence.as_ref().is_none_or(|it| !it.is_manual && it.verdict().is_success());
+    let undone_due = if is_due_done { None } else { grid::undone_due(context, job).await };
     let is_empty = tab == Tab::Runs && grid.as_ref().map_or(runs.is_empty(), |page| page.grid.columns.is_empty());
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
     let mut backfills = context.engine.for_calendars().backfills(Some(job.id));
@@ -94,6 +96,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Option<Period>,
         runs: &runs,
         deleted_up_to: if is_empty { context.store.deleted_up_to(job.id).await } else { None },
         occurrence,
+        undone_due,
         occurrences: &newest.occurrences,
         last,
         workers: context.engine.for_workers().ready_workers(&job.spec),

@@ -20,6 +20,8 @@ use chrono_flow_model::jobs::parameters::{Parameter, Refusal};
 use chrono_flow_model::{ErrorCode, Job, JobId, Permit, Run, RunId, Values};
 use chrono_flow_ui::pages::job::{LaterSteps, StartPage, UNSET, VALUE, has_later_steps, start};
 
+use super::grid;
+
 /// `GET /ui/jobs/{id}/run`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let job = job_to_start(&context, request.job_id()?).await?;
@@ -52,7 +54,9 @@ async fn show(visit: Visit<'_>, job: &Job, from: Option<&Run>, mistakes: &BTreeM
         false => LaterSteps::None,
     };
     let status = if mistakes.is_empty() { StatusCode::OK } else { StatusCode::UNPROCESSABLE_ENTITY };
-    visit.answer(status, "jobs", &format!("Run {}", job.spec.name), &start(&StartPage { job, from, later_steps, mistakes }, &visit.clock))
+    let undone_due = grid::undone_due(visit.context, job).await;
+    let page = StartPage { job, from, later_steps, undone_due: undone_due.as_ref(), mistakes };
+    visit.answer(status, "jobs", &format!("Run {}", job.spec.name), &start(&page, &visit.clock))
 }
 
 /// Starts the run that the form describes, and leads to its page.

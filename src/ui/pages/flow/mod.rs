@@ -12,7 +12,7 @@ mod time_line;
 use maud::{Markup, html};
 
 use crate::time::Clock;
-use crate::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
+use crate::widgets::{button, icon, mark, name_at, number, plural, state, word};
 use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, Trigger, UnixMs, Verdict};
@@ -108,7 +108,6 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
                 @if flow.resumes > 0 { span.muted { "after " (flow.resumes) (plural(flow.resumes, " repair", " repairs")) } }
                 @if !flow.state.is_final() { div.actions { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) } }
             }
-            @if flow.is_resumable && !flow.has_run_final_step() { (not_repeated(flow, &unneeded)) }
             @if nodes.len() > STEPS_DRAWN {
                 p.counts { (grid::counts(flow.steps.iter().map(|step| step.state))) }
                 p.counts { @for (_, node) in failed.take(FAILURES_NAMED) { span { (mark(node.mark, &node.words)) " " (link(node)) } } }
@@ -125,27 +124,6 @@ fn verdicts(flow: &Flow) -> Vec<Verdict> {
         (None, state) => state.map_or(Verdict::OPEN, |state| Verdict::of_try(state, None, state != RunState::Skipped)),
     };
     Verdict::of_steps(flow.steps.iter().map(|step| (own(step), &step.after[..])))
-}
-
-/// Names the steps that have succeeded after a failure, such as a clean-up. A user may expect that a resume repeats them.
-fn not_repeated(flow: &Flow, unneeded: &[bool]) -> Markup {
-    let (mut affected, mut names) = (Vec::new(), Vec::new());
-    for (step, is_unneeded) in flow.steps.iter().zip(unneeded) {
-        let follows = step.after.iter().any(|edge| affected.get(edge.step as usize) == Some(&true));
-        let has_succeeded = step.state == Some(RunState::Succeeded);
-        affected.push(follows || !has_succeeded && !is_unneeded);
-        names.extend((follows && has_succeeded).then(|| step.job_name.as_deref().unwrap_or("a hidden step").to_owned()));
-    }
-    html! {
-        @if !names.is_empty() {
-            div.notice data-needs="operator" {
-                p {
-                    "“Resume the flow” does not repeat steps that have succeeded: " b { bdi { (listed(names.into_iter())) } }
-                    ". To include them, open the failed step and choose “Resume from this step” under “More”."
-                }
-            }
-        }
-    }
 }
 
 fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) -> Node<'a> {

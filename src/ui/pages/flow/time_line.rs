@@ -73,7 +73,7 @@ pub fn time_line(flow: &Flow, nodes: &[Node], own: usize, now: UnixMs) -> Markup
         }
         p.muted {
             "Dotted lines are waits. Thick bars and arrows are the slowest path."
-            @if flow.resumes > 0 { " The time line leaves out the pause before a resume." }
+            @if flow.resumes > 0 { " The time line leaves out the pause before a repair." }
         }
     }
 }

@@ -58,8 +58,7 @@ pub fn section(page: &GridPage, flow: &JobFlow, clock: &Clock) -> Markup {
                     (table(page, flow, clock))
                     div.bulk {
                         p.scripted role="status" { "0 selected" }
-                        button.primary name="do" value="cells_from" { "Repeat with later steps…" }
-                        button name="do" value="cells_only" { "Repeat only these…" }
+                        button.primary name="do" value="cells_repair" { "Repair…" }
                         button name="do" value="cells_mark" { "Mark as done…" }
                     }
                 }

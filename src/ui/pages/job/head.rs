@@ -23,9 +23,10 @@ use chrono_flow_model::{
     Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form,
 };
 
+use super::actions::actions;
 use super::grid::GridPage;
 use super::history::{History, Period};
-use super::ties::{Ties, has_later_steps, is_root};
+use super::ties::{Ties, is_root};
 
 /// The head cuts a longer command. The definition has all of it.
 const LINES_SHOWN: usize = 6;
@@ -48,6 +49,8 @@ pub struct JobPage<'a> {
     /// The occurrence that stands for the job, and its newest ones.
     pub occurrence: Option<Occurrence>,
     pub occurrences: &'a [Occurrence],
+    /// The newest due time, if it is not done.
+    pub undone_due: Option<Occurrence>,
     /// The number of workers that take runs, and have the labels that the job needs.
     pub workers: usize,
     /// The notifications, with inherited ones. It has no targets if the reader may not know them.
@@ -110,7 +113,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                     }
                 }
             }
-            (actions(page))
+            (actions(job, &page.ties, page.undone_due.as_ref()))
         }
         @if page.is_root() { (summary(page, clock)) }
         @if let Some(text) = &spec.description { (description(text)) }
@@ -128,7 +131,9 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         (warnings(&page.warnings))
         (page.ties.warning())
         div.undone data-live="undone" {
-            @if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) {
+            @if let Some(it) = &page.undone_due {
+                (occurrences::notice(it, None, clock))
+            } @else if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) {
                 (occurrences::notice(it, None, clock))
                 a.button data-needs="operator" href={ "/ui/runs/" (it.run_id) "/repair" } { "Repair…" }
             }
@@ -152,7 +157,7 @@ fn timer_notices(page: &JobPage, clock: &Clock) -> Markup {
                         a href={ "/ui/runs?show=bad" @if !page.is_root() { "&job=" (id) } } { "Show the runs" }
                     }
                 }
-                (button("repeat_timers", "job", id, "", &html! { "Repeat all…" }))
+                a.button data-needs="operator" href={ "/ui/jobs/" (id) "/repair?all=true" } { "Repair all…" }
                 (button("dismiss_timers", "job", id, "", &html! { "Dismiss…" }))
             }
         }
@@ -201,46 +206,6 @@ pub fn crumbs(name: &str) -> Markup {
     html! {
         a href="/ui/jobs" { "Jobs" } " /"
         @for folder in folders.iter().rev() { " " a href={ "/ui/jobs?folder=" (query_value(folder)) } { bdi { (split(folder).1) } } " /" }
-    }
-}
-
-pub struct Start {
-    pub label: &'static str,
-    pub is_flow: bool,
-}
-
-/// The main way to start a job, and the other one if it has later steps.
-pub fn starts(is_root: bool) -> [Start; 2] {
-    match is_root {
-        true => [Start { label: "Run the flow", is_flow: true }, Start { label: "Run only this job", is_flow: false }],
-        false => [Start { label: "Run now", is_flow: false }, Start { label: "Run with later steps", is_flow: true }],
-    }
-}
-
-fn actions(page: &JobPage) -> Markup {
-    let job = page.job;
-    let [main, other] = starts(page.is_root());
-    let (main, other) = if main.is_flow && page.ties.is_flow_forbidden { (other, main) } else { (main, other) };
-    let action = |start: &Start| if start.is_flow { "run_flow" } else { "run" };
-    html! {
-        div.actions {
-            @if job.spec.parameters.is_empty() { (button(action(&main), "job", job.id, "primary", &html! { (icon("run")) (main.label) })) }
-            @else { a.button.primary data-needs="runner" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) (main.label) "…" } }
-            @if job.spec.is_enabled { (button("pause", "job", job.id, "", &html! { (icon("paused")) "Pause" })) }
-            @else { (button("resume", "job", job.id, "", &html! { "Resume" })) }
-            a.button data-needs="editor" href={ "/ui/jobs/" (job.id) "/edit" } { "Edit" }
-            details.menu.others {
-                summary.button { "More" }
-                div {
-                    @if has_later_steps(&page.ties.flow, job.id) && !page.ties.is_flow_forbidden && job.spec.parameters.is_empty() { (button(action(&other), "job", job.id, "", &html! { (other.label) })) }
-                    @if job.spec.schedule.is_some() || job.spec.at.is_some() { a data-needs="viewer" href={ "/ui/jobs/" (job.id) "/backfill" } { "Backfill…" } }
-                    a data-needs="editor" href={ "/ui/new?copy=" (job.id) } { "Copy…" }
-                    a data-needs="editor" href={ "/ui/export?job=" (job.id) } { "Export" }
-                    a href={ "/ui/why?job=" (job.id) } { "Why didn’t it run?" }
-                    a.delete data-needs="editor" href={ "/ui/jobs/" (job.id) "/delete" } { "Delete…" }
-                }
-            }
-        }
     }
 }
 

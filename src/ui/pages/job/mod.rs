@@ -1,12 +1,13 @@
 //! The page of a job, with tabs for its runs, its definition and its changes.
 //!
-//! - `head`: the part above the tabs. `ties`: its facts about other jobs and locks.
+//! - `head`: the part above the tabs. `actions`: its buttons. `ties`: its facts about other jobs and locks.
 //! - `grid`: the first tab of a root, with the result of each step for each due time.
 //! - `start`: the form that runs the job with parameters. `backfill`: the form that runs it for past times.
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
 //! - `timers`: the tab with the timers and deliveries that wait.
 
+mod actions;
 pub mod backfill;
 mod days;
 mod grid;

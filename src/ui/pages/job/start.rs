@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use crate::markdown::description;
+use crate::pages::occurrences::due;
 use crate::time::Clock;
 use crate::widgets::{icon, prose};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::jobs::parameters::Parameter;
-use chrono_flow_model::{Job, ParameterType, Run};
+use chrono_flow_model::{Job, Occurrence, ParameterType, Run};
 
-use super::head::{Start, command, crumbs, starts};
+use super::actions::{Start, starts};
+use super::head::{command, crumbs};
 
 /// The beginning of the name of a field with the value of a parameter.
 pub const VALUE: &str = "value.";
@@ -31,6 +33,8 @@ pub struct StartPage<'a> {
     /// The earlier run whose values fill the form.
     pub from: Option<&'a Run>,
     pub later_steps: LaterSteps,
+    /// The newest due time, if it is not done.
+    pub undone_due: Option<&'a Occurrence>,
     /// A sentence for each parameter whose value was refused.
     pub mistakes: &'a BTreeMap<String, String>,
 }
@@ -45,6 +49,15 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
         main #main.start {
             nav.crumbs aria-label="Folder" { (crumbs(&job.spec.name)) " " a href={ "/ui/jobs/" (job.id) } { bdi { (split(&job.spec.name).1) } } " /" }
             h1 { "Run " bdi { (split(&job.spec.name).1) } }
+            @if let Some(it) = page.undone_due {
+                div.notice.skipped {
+                    (icon("warning"))
+                    div {
+                        p { b { "The work for " (due(it, clock)) " is not done, and a new run will not get it done." } " A repair will." }
+                        p data-needs="operator" { a.button href={ "/ui/runs/" (it.run_id) "/repair" } { "Repair…" } }
+                    }
+                }
+            }
             @if let Some(text) = &job.spec.description { (description(text)) }
             p.muted {
                 @if declared.is_empty() { "This job has no parameters." } @else { "These values apply to this run only." }

@@ -1,4 +1,4 @@
-//! The page that says what will run for the selected cells of a grid, and afterwards what was refused.
+//! The page that asks before the selected cells of a grid are marked as done, and afterwards says what was refused.
 
 use maud::{Markup, html};
 
@@ -12,35 +12,11 @@ use chrono_flow_model::occurrences::occurrence::{MAY_BE_REPAIRED, redone_warning
 use chrono_flow_model::text::capital;
 use chrono_flow_model::{Job, JobFlow, JobId, JobStep, Occurrence, On, Overlap, RunId, Verdict};
 
-#[derive(Clone, Copy, PartialEq)]
-pub enum Action {
-    RepeatFrom,
-    RepeatOnly,
-    Mark,
-}
-
-impl Action {
-    pub fn title(self) -> &'static str {
-        match self {
-            Action::RepeatFrom => "Repeat with later steps",
-            Action::RepeatOnly => "Repeat only the selected steps",
-            Action::Mark => "Mark as done",
-        }
-    }
-
-    fn value(self) -> &'static str {
-        match self {
-            Action::RepeatFrom => "cells_from",
-            Action::RepeatOnly => "cells_only",
-            Action::Mark => "cells_mark",
-        }
-    }
-}
+use super::mark::may_be_undone;
 
 pub struct CellsPage<'a> {
     pub root: &'a Job,
     pub flow: &'a JobFlow,
-    pub action: Action,
     /// Oldest first.
     pub days: Vec<Day<'a>>,
     /// The user has confirmed before.
@@ -120,32 +96,24 @@ pub fn cells(page: &CellsPage, clock: &Clock) -> Markup {
     let count = |is_so: fn(&Stage) -> bool| page.days.iter().filter(|day| is_so(&day.stage)).count();
     let planned = count(|stage| matches!(stage, Stage::Planned(_)));
     let begun = count(|stage| matches!(stage, Stage::Begun(_)));
-    let is_mark = page.action == Action::Mark;
     html! {
         main #main.start {
             nav.crumbs aria-label="Folder" { a href=(page.back) { bdi { (page.root.spec.name) } } " /" }
-            h1 { (page.action.title()) }
+            h1 { "Mark as done" }
             @if page.is_answer {
                 div.notice.skipped role="alert" {
                     (icon("warning"))
                     p {
-                        b { (begun) " of " (page.days.len()) (plural(page.days.len(), " repair", " repairs")) " began." }
+                        b { (begun) " of " (page.days.len()) (plural(page.days.len(), " due time was", " due times were")) " marked." }
                         @if planned > 0 { " A plan is new, or has changed. Check it, and confirm it." }
                     }
                 }
             }
-            p {
-                @if is_mark { "The commands of marked steps do not run. " } @else { "The steps run again, also those that have succeeded. " }
-                @if page.action == Action::RepeatOnly { "That includes a step between two selected ones. " }
-                "A step runs for the same due time, in its current version, if the steps before it allow that."
-            }
+            p { "The commands of marked steps do not run. Later steps run for the same due time, if the steps before them allow that." }
             @if planned > 1 && page.root.spec.overlap != Overlap::Allow {
                 div.notice.skipped {
                     (icon("warning"))
-                    p {
-                        "The " code { "overlap" } " of this job allows one flow at a time. While the first repair runs steps, the others are refused, and you can send them again. "
-                        @if page.root.spec.schedule.is_some() { a href={ "/ui/jobs/" (page.root.id) "/backfill" } { "A backfill" } " runs whole flows one after the other." }
-                    }
+                    p { "The " code { "overlap" } " of this job allows one flow at a time. While the first mark runs steps, the others are refused, and you can send them again." }
                 }
             }
             form.fields #confirm-cells method="post" action="/ui/do" {
@@ -153,13 +121,10 @@ pub fn cells(page: &CellsPage, clock: &Clock) -> Markup {
                 input type="hidden" name="sure" value="yes";
                 input type="hidden" name=(BACK) value=(page.back);
                 ul.repairs { @for one in &page.days { (day(page, one, clock)) } }
-                @if is_mark {
-                    div.field { label { "Reason: how was the work done?" input name="reason" value=(page.reason) required maxlength=(MARK_REASON_CHARS_MAX) autocomplete="off"; } }
-                }
+                div.field { label { "Reason: how was the work done?" input name="reason" value=(page.reason) required maxlength=(MARK_REASON_CHARS_MAX) autocomplete="off"; } }
                 p.actions {
-                    button.primary[planned > 0] name="do" value=(page.action.value()) {
-                        @if planned == 0 { "Check again" }
-                        @else { @if is_mark { "Mark" } @else { "Repeat" } " for " (planned) (plural(planned, " due time", " due times")) }
+                    button.primary[planned > 0] name="do" value="cells_mark" {
+                        @if planned == 0 { "Check again" } @else { "Mark for " (planned) (plural(planned, " due time", " due times")) }
                     }
                     a.button href=(page.back) { "Back to the grid" }
                 }
@@ -183,7 +148,7 @@ fn day(page: &CellsPage, day: &Day, clock: &Clock) -> Markup {
             (content)
             @if !matches!(day.stage, Stage::Begun(_)) {
                 @for job in &day.selected { input type="hidden" name="cell" value={ (day.run) @if let Some(job) = job { "." (job) } }; }
-                @if page.action == Action::Mark && page.takes_values {
+                @if page.takes_values {
                     div.field {
                         label {
                             "Values for later steps" span.hidden { " for " (due) }
@@ -211,15 +176,9 @@ fn plan(flow: &JobFlow, day: &Day, plan: &DayPlan) -> Markup {
             (line("Default, because it has no value", &plan.defaulted))
             (line("Old default, although it was edited", &plan.old_defaults))
         }
-        (super::forms::doubts(&day.occurrence))
         @if day.occurrence.may_be_repaired { div.notice.skipped { (icon("warning")) p { (MAY_BE_REPAIRED) } } }
         @if let Some(later) = day.occurrence.redone_by { div.notice.skipped { (icon("warning")) p { (prose(&redone_warning(later))) } } }
-        @if !plan.undone_by.is_empty() {
-            div.notice.skipped {
-                (icon("warning"))
-                p { b { bdi { (listed(plan.undone_by.iter().cloned())) } } " ran, and may have undone earlier steps. Those keep their results, and don’t run again." }
-            }
-        }
+        (may_be_undone(&plan.undone_by))
     }
 }
 

@@ -1,10 +1,14 @@
-//! The pages that ask before a repair.
+//! The pages that ask before work is repaired, or marked as done.
 //!
-//! - `choice`: the repair that fits an occurrence. `forms`: repeat it, or mark it as done. `cells`: both for a selection in the grid.
+//! - `plan`: the planner's answer, and the button that starts it. `ways_out`: its doubts, as links. `address`: the links to that page.
+//! - `mark`: marks one step as done. `cells`: marks a selection in the grid.
 
+mod address;
 pub mod cells;
-mod choice;
-mod forms;
+mod mark;
+mod plan;
+mod ways_out;
 
-pub use choice::{choice, done_parts, needs_first_step};
-pub use forms::{RepairPage, mark_done, repeat, version};
+pub use address::address;
+pub use mark::{MarkPage, mark_done};
+pub use plan::{RepairPage, Visited, repair};

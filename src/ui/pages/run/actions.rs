@@ -4,84 +4,67 @@ use maud::{Markup, html};
 
 use crate::pages::backfills;
 use crate::pages::occurrences::due;
-use crate::pages::repair::{done_parts, needs_first_step};
 use crate::time::Clock;
-use crate::widgets::{button, icon, prose};
-use chrono_flow_api::cautions::{Caution, changed_defaults};
-use chrono_flow_api::resume::has_lost_parts;
-use chrono_flow_model::{Flow, Job, Occurrence, OccurrenceResult, Only, Run, RunState, Trigger};
+use crate::widgets::{button, icon};
+use chrono_flow_model::{Job, Occurrence, OccurrenceResult, Only, Run, Trigger};
 
 use super::page::RunPage;
 
-/// The repair that does the work that is left, and as little else as possible.
 #[derive(Clone, Copy, PartialEq)]
 enum Main {
-    Resume,
-    /// The user must choose the first step or check lost work, or another flow counts by now.
-    Choose,
-    Repeat,
+    Repair,
     Backfill,
+    NewRun,
 }
 
-fn main_repair(page: &RunPage) -> Option<Main> {
-    let first = page.occurrences.first();
-    let has_work_left = first.is_some_and(|it| it.result.is_undone() || it.result == OccurrenceResult::Unknown);
-    match page.step().map(|(flow, ..)| flow) {
-        Some(flow) if flow.is_resumable => {
-            let counts = first.is_none_or(|it| it.flow_id == Some(flow.id));
-            let has_lost_work = flow.steps.iter().any(|step| step.state == Some(RunState::Lost) || has_lost_parts(step));
-            let needs_care = needs_first_step(flow) || has_lost_work || !Caution::all(flow, page.today, None).is_empty();
-            Some(if counts && !needs_care { Main::Resume } else { Main::Choose })
-        }
-        _ if page.job.is_none() => None,
-        Some(flow) if has_work_left && flow.steps.len() > 1 => Some(Main::Choose),
-        _ if page.is_open_to_backfill => Some(Main::Backfill),
-        _ => repairable(page).filter(|_| has_work_left).map(|_| Main::Repeat),
+fn main_action(page: &RunPage) -> Option<Main> {
+    let run = page.run;
+    let is_undone = match page.occurrences.first() {
+        Some(root) => root.result.is_undone() || root.result == OccurrenceResult::Unknown,
+        None => page.step().is_some_and(|(flow, ..)| flow.is_resumable),
+    };
+    // The flow of a deleted step can still be repaired.
+    let has_job = page.job.is_some() || run.flow.as_ref().is_some_and(|place| place.step > 0);
+    if is_undone && has_job {
+        return Some(Main::Repair);
     }
-}
-
-/// The warnings for a resume from the step of this run.
-fn cautions(page: &RunPage, flow: &Flow) -> Vec<String> {
-    let from = Some(page.run.job_id);
-    Caution::all(flow, page.today, from).into_iter().map(|it| it.text).chain(changed_defaults(flow, from)).collect()
+    page.job?;
+    if page.is_open_to_backfill {
+        return Some(Main::Backfill);
+    }
+    // Such a run has no due time that a new one would miss.
+    if run.trigger == Trigger::Manual && run.flow.is_none() { Some(Main::NewRun) } else { None }
 }
 
 /// The occurrence of the run, if it is one time, and all its flow has ended.
-fn repairable<'a>(page: &RunPage<'a>) -> Option<&'a Occurrence> {
+fn ended<'a>(page: &RunPage<'a>) -> Option<&'a Occurrence> {
     let has_ended = page.occurrences.iter().all(|it| it.result != OccurrenceResult::Open);
     page.occurrence().filter(|_| has_ended && page.run.skipped_count.is_none())
 }
 
 pub fn actions(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
-    let main = main_repair(page);
-    let flow = page.step().map(|(flow, ..)| flow).filter(|flow| flow.steps.len() > 1);
-    let link = |path: &str, label: &str| html! { a.button.primary data-needs="operator" href={ "/ui/runs/" (run.id) (path) } { (icon("run")) (label) } };
-    // Such a run has no due time that a new one would miss.
-    let is_again_main = main.is_none() && run.trigger == Trigger::Manual && run.flow.is_none();
+    let main = main_action(page);
     html! {
         div.actions {
             @if !run.state.is_final() { (button("cancel", "run", run.id, "", &html! { @if run.has_parts() { "Cancel all parts" } @else { "Cancel the run" } })) }
             @match main {
-                Some(Main::Resume) => { (button("resume_flow", "run", run.id, "primary", &html! { (icon("run")) @if flow.is_some() { "Resume the flow" } @else { "Resume the fan-out" } })) }
-                Some(Main::Choose) => { (link("/repair", "Repair the flow…")) }
-                Some(Main::Repeat) => { (link("/repeat", "Repeat for this time…")) }
+                Some(Main::Repair) => { a.button.primary data-needs="operator" href={ "/ui/runs/" (run.id) "/repair" } { (icon("run")) "Repair…" } }
                 Some(Main::Backfill) => { (backfills::offer(run.job_id, run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at.plus_secs(1), Only::Missing)) }
+                Some(Main::NewRun) => { @if let Some(job) = page.job { (new_run_buttons(run, job)) } }
                 None => {}
             }
             @if let Some(job) = page.job {
-                @if is_again_main { (again(run, job)) }
-                @if !is_again_main || repairable(page).is_some() {
+                // A runner can neither repair, nor cancel a run that a slip of the finger has started.
+                @if run.trigger == Trigger::Manual {
+                    a.button data-needs="runner" data-unless="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Start a new run…" }
+                }
+                @if main != Some(Main::NewRun) || ended(page).is_some() {
                     details.menu.others.again data-needs="operator" {
                         summary.button { "More" }
                         div {
-                            @if let Some(flow) = flow.filter(|flow| flow.is_resumable) {
-                                (done_parts(flow))
-                                @for text in cautions(page, flow) { p { (icon("warning")) " " (prose(&text)) } }
-                                (button("resume_from", "run", run.id, "", &html! { "Resume from this step" }))
-                            }
-                            (other_repairs(page, main, clock))
-                            @if !is_again_main { (new_runs(page, job, clock)) }
+                            (for_this_time(page, main, clock))
+                            @if main != Some(Main::NewRun) { (new_runs(page, job, clock)) }
                         }
                     }
                 }
@@ -90,12 +73,16 @@ pub fn actions(page: &RunPage, clock: &Clock) -> Markup {
     }
 }
 
-fn other_repairs(page: &RunPage, main: Option<Main>, clock: &Clock) -> Markup {
+fn for_this_time(page: &RunPage, main: Option<Main>, clock: &Clock) -> Markup {
     let run = page.run;
-    let Some(own) = repairable(page) else { return html! {} };
+    let Some(own) = ended(page) else { return html! {} };
+    let verdict = own.verdict();
     html! {
-        @if main != Some(Main::Repeat) { a href={ "/ui/runs/" (run.id) "/repeat" } { "Repeat for " (due(own, clock)) "…" } }
-        @if (own.verdict().has_work_left() || own.verdict().is_idle()) && own.step.is_none() && !run.is_part() { a href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" } }
+        @if main != Some(Main::Repair) {
+            @if verdict.has_work_left() { a href={ "/ui/runs/" (run.id) "/repair" } { "Run for " (due(own, clock)) "…" } }
+            @else { a href={ "/ui/runs/" (run.id) "/repair?again=true" } { "Run again for " (due(own, clock)) "…" } }
+        }
+        @if (verdict.has_work_left() || verdict.is_idle()) && own.step.is_none() && !run.is_part() { a href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" } }
     }
 }
 
@@ -103,8 +90,8 @@ fn new_runs(page: &RunPage, job: &Job, clock: &Clock) -> Markup {
     let run = page.run;
     html! {
         @if !run.is_backfill() {
-            p.muted { "Run again for now. That does not do the work for " (clock.with_day(run.scheduled_at)) "." }
-            (again(run, job))
+            p.muted { "A new run gets the same parameters. It does not do the work for " (clock.with_day(run.scheduled_at)) "." }
+            (new_run_buttons(run, job))
         } @else if let Some(root) = page.step().map_or(Some(job.id), |(flow, ..)| flow.steps[0].job_id) {
             (backfills::offer(root, run.scheduled_at, run.scheduled_at.plus_secs(1), Only::All))
         }
@@ -112,21 +99,19 @@ fn new_runs(page: &RunPage, job: &Job, clock: &Clock) -> Markup {
 }
 
 /// The buttons for a new manual run.
-fn again(run: &Run, job: &Job) -> Markup {
+fn new_run_buttons(run: &Run, job: &Job) -> Markup {
     let step = run.flow.as_ref().filter(|place| place.steps > 1).map(|place| place.step);
     let label = match (job.spec.fan_out, step) {
-        (None, None) => "Run the job again",
-        (None, Some(_)) => "Run only this job again",
-        (Some(_), None) => "Run all parts again",
-        (Some(_), Some(_)) => "Run only this job again, all parts",
+        (None, None) => "Run the job now",
+        (None, Some(_)) => "Run only this job now",
+        (Some(_), None) => "Run all parts now",
+        (Some(_), Some(_)) => "Run only this job now, all parts",
     };
     html! {
-        @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
+        @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow now" })) }
         (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
-        // A runner can't cancel a run that a slip of the finger has started.
-        a.button data-needs="runner" data-unless="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Start a new run…" }
         @if !job.spec.parameters.is_empty() {
-            a.button data-needs="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
+            a.button data-needs="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run now with other parameters…" }
         }
     }
 }

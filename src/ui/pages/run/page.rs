@@ -2,7 +2,7 @@
 
 use crate::output::Sheet;
 use crate::pages::runs::attempts;
-use chrono_flow_model::{AuditRecord, Deadline, Flow, Job, JobFlow, JobSpec, Occurrence, Run, Step};
+use chrono_flow_model::{AuditRecord, Deadline, Flow, Job, JobSpec, Occurrence, Run, Step};
 
 pub struct RunPage<'a> {
     pub run: &'a Run,
@@ -28,8 +28,6 @@ pub struct RunPage<'a> {
     pub find: &'a str,
     /// The flow or fan-out that it belongs to, or the reason why that can't be read.
     pub flow: Result<Option<&'a Flow>, &'a str>,
-    /// The flow as it is now. Empty unless that of the run can be resumed.
-    pub today: &'a JobFlow,
     /// Those of the root and its steps that the reader may see, in the order of the steps.
     pub occurrences: &'a [Occurrence],
     /// The deadlines of these jobs that are overdue now. Empty if a failure is shown, or if this work is done.

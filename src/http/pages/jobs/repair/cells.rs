@@ -1,6 +1,6 @@
-//! Repeats or marks the selected cells of a grid. The cells of one column are one repair.
+//! Repairs or marks the selected cells of a grid. The cells of one column are one occurrence.
 //!
-//! A repair begins only if the user has seen its plan as it is now. All others are shown again.
+//! A mark is made only if the user has seen its plan as it is now. All others are shown again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,28 @@ use crate::pages::visit::Visit;
 use chrono_flow_api::grid::COLUMNS_MAX;
 use chrono_flow_interface::RepairPlan;
 use chrono_flow_model::occurrences::occurrence::StepResult;
+use chrono_flow_model::occurrences::repairs::RepairJob;
 use chrono_flow_model::{JobId, Occurrence, RepairRequest, RunId};
-use chrono_flow_ui::pages::repair::cells::{Action, CellsPage, Day, DayPlan, Stage, cells};
+use chrono_flow_ui::pages::repair::address;
+use chrono_flow_ui::pages::repair::cells::{CellsPage, Day, DayPlan, Stage, cells};
 
-use super::run::values;
+use super::mark::values;
 
 /// The selected steps of a column. None stands for its whole flow.
 type Selected = BTreeSet<Option<JobId>>;
 
-pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) -> Answer {
+/// Leads to the plan for the selected columns.
+pub fn repair(context: &Context, root: JobId, form: &Form) -> Answer {
+    let columns = selection(form)?;
+    let rows = Selected::from_iter(columns.values().flatten().copied());
+    // "Run again" begins at the job of the page. That is the first selected step, unless a whole flow is selected.
+    let steps = context.engine.for_flows().job_flow(root).steps;
+    let first = steps.iter().filter_map(|step| step.job_id).find(|job| rows.contains(&Some(*job)));
+    let job = first.filter(|_| !rows.contains(&None)).unwrap_or(root);
+    Ok(reply::redirect(&address(job, &RepairJob { run: columns.into_keys().collect(), ..RepairJob::default() })))
+}
+
+pub async fn mark(visit: Visit<'_>, root: JobId, form: &Form) -> Answer {
     let context = visit.context;
     let (root, _) = lookup::load(context, root).await?;
     // All is read first, so that no error hides a repair that has begun.
@@ -37,11 +50,8 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
     let mut outage = None;
     for (run, occurrence, selected) in columns {
         let values = form.text(&format!("values.{run}"));
-        let steps = steps(&occurrence, &selected, action);
-        let marked = steps.iter().filter(|_| action == Action::Mark).map(|step| step.job_id).collect();
-        // A whole flow runs by today's edges, also for a time at which nothing ran.
-        let action = if action == Action::RepeatOnly && selected.contains(&None) { Action::RepeatFrom } else { action };
-        let result = match (&outage, request(action, &steps, form.text("reason"), values)) {
+        let marked = Vec::from_iter(steps(&occurrence, &selected).iter().map(|step| step.job_id));
+        let result = match (&outage, request(&marked, form.text("reason"), values)) {
             // Each further repair would wait for seconds, and then fail, too.
             (Some(why), _) => Ok(Stage::Refused(format!("It was not tried, because of this error: {why}"))),
             (None, Ok(request)) => advance(context, run, request, form).await,
@@ -60,7 +70,6 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
     let page = CellsPage {
         root: &root,
         flow: &context.engine.for_flows().job_flow(root.id),
-        action,
         days,
         is_answer: form.get("sure").is_some(),
         takes_values: context.engine.for_flows().later_steps(root.id).iter().any(|step| !step.spec.parameters.is_empty()),
@@ -68,7 +77,7 @@ pub async fn submit(visit: Visit<'_>, root: JobId, action: Action, form: &Form) 
         back: &back,
     };
     let visit = visit.about(&root.spec);
-    visit.show("jobs", action.title(), &cells(&page, &visit.clock))
+    visit.show("jobs", "Mark as done", &cells(&page, &visit.clock))
 }
 
 /// A cell is `RUN.JOB`, or `RUN` for a whole flow.
@@ -90,26 +99,21 @@ fn selection(form: &Form) -> Result<BTreeMap<RunId, Selected>, Problem> {
 }
 
 /// The selected steps, in the order of the flow. A mark leaves out those that are done or were not needed, unless that leaves none.
-fn steps(it: &Occurrence, selected: &Selected, action: Action) -> Vec<StepResult> {
+fn steps(it: &Occurrence, selected: &Selected) -> Vec<StepResult> {
     let mut steps = if it.steps.is_empty() { vec![StepResult::of(it)] } else { it.steps.clone() };
     steps.retain(|step| selected.contains(&None) || selected.contains(&Some(step.job_id)));
     let can_be_marked = |step: &StepResult| step.verdict().has_work_left() || step.verdict().is_idle();
-    if action == Action::Mark && steps.iter().any(can_be_marked) {
+    if steps.iter().any(can_be_marked) {
         steps.retain(can_be_marked);
     }
     steps
 }
 
-fn request(action: Action, steps: &[StepResult], reason: &str, typed: &str) -> Result<RepairRequest, Problem> {
-    let steps = Vec::from_iter(steps.iter().map(|step| step.job_id));
+fn request(steps: &[JobId], reason: &str, typed: &str) -> Result<RepairRequest, Problem> {
     if steps.is_empty() {
         return Err(Problem::malformed("the flow of this time has none of the selected steps"));
     }
-    Ok(match action {
-        Action::RepeatFrom => RepairRequest::RepeatFrom(steps),
-        Action::RepeatOnly => RepairRequest::RepeatOnly(steps),
-        Action::Mark => RepairRequest::MarkDone { steps, reason: reason.to_owned(), values: values(typed)? },
-    })
+    Ok(RepairRequest::MarkDone { steps: steps.to_vec(), reason: reason.to_owned(), values: values(typed)? })
 }
 
 async fn advance(context: &Context, run: RunId, request: RepairRequest, form: &Form) -> Result<Stage, Problem> {

@@ -1,8 +1,7 @@
-//! The repairs that keep the due time.
+//! Gets the work of a due time done.
 //!
-//! - `run`: those for the occurrence of one run. `cells`: those for a selection in the grid.
+//! - `plan`: shows the plan of a repair, and starts it. `mark`: marks one step as done. `cells`: both for a selection in the grid.
 
 pub mod cells;
-mod run;
-
-pub use run::{ask_to_mark, ask_to_repeat, choose, submit};
+pub mod mark;
+pub mod plan;

@@ -1,4 +1,4 @@
-//! `/ui/jobs/{id}/timers`: lists, sets and deletes timers. `undone` repeats or dismisses those that have failed.
+//! `/ui/jobs/{id}/timers`: lists, sets and deletes timers. `undone` dismisses those that have failed.
 
 pub mod undone;
 
