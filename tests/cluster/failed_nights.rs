@@ -40,7 +40,8 @@ fn ten_failed_nights_are_repaired_in_order_and_once_through_a_killed_leader_and_
     eventually("ten nights are done", || (count("done") == 10).then_some(()));
 
     cluster.postgres.stop();
-    assert_eq!(post("repairs", json!({"all": true})).status, 503);
+    let all = cluster.api_of(1).try_call("POST", &format!("{root}/repairs"), &[], Some(r#"{"all": true}"#));
+    assert!(all.is_ok_and(|answer| answer.status == 503 && answer.text.contains("not with `all`")));
     let plan = post("repairs", json!({"when": [&instant(nights[0])[..10]]})).expect(202);
     assert_eq!(plan["occurrences"][0]["keep"], json!(["extract"]));
     eventually("the last night is loaded", || lines(&loaded).get(10).cloned());

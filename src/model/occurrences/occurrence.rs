@@ -148,7 +148,10 @@ impl Occurrence {
     /// Whether a repair takes it without being named: it is not done, and nobody has cancelled it.
     #[doc(hidden)]
     pub fn needs_repair(&self) -> bool {
-        (self.result.is_undone() || self.result == OccurrenceResult::Unknown) && self.cause != Some(Cause::Requested)
+        // No later run does the work of a timer, so it counts even if `overlap` has skipped it.
+        let is_left_timer = self.key.is_some() && self.verdict().leaves_timer_undone();
+        let is_undone = self.result.is_undone() || self.result == OccurrenceResult::Unknown;
+        is_left_timer || (is_undone && self.cause != Some(Cause::Requested))
     }
 
     /// Whether a repeat could do the work a second time, although this does not show as done.

@@ -94,7 +94,7 @@ fn a_lost_command_and_a_result_from_a_backup_are_doubts() {
     force(&site, "pay", open);
 
     site.set("load", "hold");
-    let lost = site.fire("load");
+    let lost = site.run("load");
     site.wait_starts("load", 2);
     site.server.kill();
     site.server.wait_exit();

@@ -1,13 +1,12 @@
 //! Makes the plan for each occurrence of a request. All of them use one state of the ledger, and `apply` refuses a repair if another
 //! one of the same work has ended since then.
 
-use std::collections::BTreeMap;
-
 use crate::occurrences::reader::Reader;
 use crate::occurrences::redone::Redone;
 use crate::requests::flows::refusals::{Subject, refusal};
 use crate::requests::occurrences::given_values;
 use crate::requests::occurrences::objections::in_words;
+use crate::requests::occurrences::overtaken::NewestDone;
 use crate::requests::old_defaults;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::occurrences::repair::{Context, Decision, Planner, Wish, WorkLeft};
@@ -17,14 +16,11 @@ use chrono_flow_ledger::{QueuedRepair, Request, Rivals};
 use chrono_flow_model::occurrences::advice::Work;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, REPAIRS_MAX, RepairJob, RepairState};
-use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{ErrorCode, Job, JobId, Occurrence, OccurrenceResult, UnixMs};
 
 use super::select::{Search, root_of};
 
-/// Each step costs a query. A failed repair of a further step opens an alarm, even if a later time of that step is done.
-const OVERTAKEN_STEPS_MAX: usize = 100;
 /// The search for the last success of the schedule passes over this many manual ones.
 const MANUAL_SUCCESSES_MAX: usize = 100;
 
@@ -34,13 +30,12 @@ struct Planning<'a> {
     asked: &'a RepairJob,
     requester: &'a Requester,
     job: Job,
+    root: Job,
     /// The steps that run even if they are done.
     from: Vec<JobId>,
-    is_daily: bool,
     now: UnixMs,
     redone: Redone,
-    /// The newest due time that is done, for each job that was looked up.
-    newest_done: BTreeMap<JobId, Option<UnixMs>>,
+    newest_done: NewestDone,
 }
 
 /// `from` is the step that the request names.
@@ -68,10 +63,10 @@ pub(in crate::requests::occurrences) async fn plan(
         requester,
         from: from.into_iter().chain(asked.again.then_some(job.id)).collect(),
         job,
-        is_daily: JobFires::since_ever(&root).is_ok_and(|fires| fires.is_daily(now)),
+        root,
         now,
         redone: Redone::since(oldest - DAY_MS),
-        newest_done: BTreeMap::new(),
+        newest_done: NewestDone::default(),
     };
     let mut plans = Vec::new();
     for family in &families {
@@ -80,7 +75,7 @@ pub(in crate::requests::occurrences) async fn plan(
         tokio::task::yield_now().await;
     }
     let new = plans.iter().filter(|plan| plan.shown.state == RepairState::Planned).count();
-    if new + planning.reader.ledger.occurrences().waiting_repairs(root.id) > REPAIRS_MAX {
+    if new + planning.reader.ledger.occurrences().waiting_repairs(planning.root.id) > REPAIRS_MAX {
         let cause = format!("more than {REPAIRS_MAX} repairs of this job would wait for their turn");
         return Err(FlowError::new(ErrorCode::LimitReached, cause, "Wait until some of them have ended").into());
     }
@@ -105,14 +100,8 @@ impl Planning<'_> {
 
         let redone = self.redone.find(&mut self.reader, &family.occurrences).await?;
         let others = self.redone.newest(&mut self.reader, root.job_id).await?;
-        let work = match root.date {
-            Some(date)
-                if self.is_daily && !root.is_manual && others.iter().filter(|it| it.date == root.date && !it.is_manual).count() <= 1 =>
-            {
-                Work::Day(date)
-            }
-            _ => Work::Run(plan.shown.run_id),
-        };
+        let own = Occurrence { run_id: plan.shown.run_id, ..root.clone() };
+        let work = Work::of(&own, Some(&self.root));
         let context = Context { job_name: &self.job.spec.name, work, others, redone };
         let planner = Planner { ledger: &self.reader.ledger, family, root, now: self.now };
         match planner.decide(&Wish { from: &self.from, is_again: self.asked.again, request }, &context) {
@@ -173,7 +162,7 @@ impl Planning<'_> {
         }
         let root = &family.occurrences[0];
         if !self.asked.dry_run && root.key.is_none() {
-            command.repair.overtaken = self.overtaken_steps(root).await?;
+            command.repair.overtaken = self.newest_done.overtaken_steps(&mut self.reader, root.job_id, root.due_at).await?;
             command.terms.last_success = self.last_success_before(root).await?;
         }
         plan.command = Some(command);
@@ -189,27 +178,6 @@ impl Planning<'_> {
         given_values::check(inner, ledger, &command.repair, &family.runs).await?;
         old_defaults::keep(inner, ledger, &mut command.repair, family).await?;
         Ok(())
-    }
-
-    /// If Tuesday is done and the repair of Monday fails, that must open no alarm (PROTOCOL K2).
-    async fn overtaken_steps(&mut self, root: &Occurrence) -> Result<Vec<JobId>, EngineError> {
-        let later_steps = self.reader.ledger.later_steps(root.job_id).into_iter().take(OVERTAKEN_STEPS_MAX);
-        let mut overtaken = Vec::new();
-        for job in [root.job_id].into_iter().chain(later_steps) {
-            if !self.newest_done.contains_key(&job) {
-                // The occurrences come oldest first, so this answer also serves the later ones.
-                let done = self.reader.newest_done(job, Some(root.due_at)).await?;
-                self.newest_done.insert(job, done.map(|it| it.due_at));
-            }
-            if self.newest_done[&job] > Some(root.due_at) {
-                overtaken.push(job);
-                // The success of a root covers all its steps.
-                if !self.reader.ledger.graph().is_step(job) {
-                    break;
-                }
-            }
-        }
-        Ok(overtaken)
     }
 
     /// The value of `CHRONO_FLOW_LAST_SUCCESS_AT` for this time. The ledger has only the newest success, which may be a later one by the

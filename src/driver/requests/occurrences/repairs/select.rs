@@ -55,13 +55,12 @@ impl Search<'_, '_> {
     }
 
     async fn all(&mut self, since: Option<UnixMs>) -> Result<Vec<Family>, EngineError> {
-        use OccurrenceResult::{Failed, Incomplete, Missed, Open, Unknown};
         let max = if since.is_some() { REPAIRS_MAX } else { ALL_WITHOUT_SINCE_MAX };
-        let query = OccurrenceQuery { results: vec![Failed, Incomplete, Missed, Unknown, Open], since, ..OccurrenceQuery::default() };
+        let query = OccurrenceQuery { since, ..OccurrenceQuery::default() };
         let ledger = self.reader.ledger.clone();
         let is_dismissed = |it: &Occurrence| {
             let timer = it.key.clone().map(|key| TimerName { job: it.job_id, due: it.due_at, key });
-            timer.is_some_and(|timer| it.result != Open && !ledger.occurrences().may_count_timer(&timer))
+            timer.is_some_and(|timer| it.result != OccurrenceResult::Open && !ledger.occurrences().may_count_timer(&timer))
         };
         let mut families = self.listed(query, max, |it| is_undone_or_in_repair(it) && !is_dismissed(it)).await?;
         if self.reader.is_from_ledger {
@@ -129,18 +128,18 @@ impl Search<'_, '_> {
         // No zone is more than 14 hours from UTC.
         let margin_ms = if self.root.spec.calendar.is_some() { MOVED_DAYS_MAX * DAY_MS } else { 14 * HOUR_MS };
         let midnight = UnixMs(i64::from(date.0) * DAY_MS);
-        self.of_span(midnight - margin_ms, midnight + DAY_MS + margin_ms, |it| it.date == Some(date)).await
+        // A date means the work of the schedule, if there is one. A manual run of that day may be the same work.
+        let has_schedule = self.has_schedule();
+        let is_meant = |it: &Occurrence| it.date == Some(date) && !(has_schedule && it.is_manual);
+        self.of_span(midnight - margin_ms, midnight + DAY_MS + margin_ms, is_meant).await
     }
 
-    /// The due times in a span. Only a job without a schedule has its other occurrences here: a manual run may be the same work.
     async fn of_span(&mut self, since: UnixMs, until: UnixMs, is_meant: impl Fn(&Occurrence) -> bool) -> Result<Vec<Family>, EngineError> {
-        let has_schedule = self.has_schedule();
-        let is_due_time = |it: &Occurrence| !has_schedule || !it.is_manual;
         let query = OccurrenceQuery { since: Some(since), until: Some(until), ..OccurrenceQuery::default() };
         // The single times of a range may have other dates than its last one.
-        let mut families = self.listed(query, usize::MAX, |it| is_due_time(it) && (it.count > 1 || is_meant(it))).await?;
+        let mut families = self.listed(query, usize::MAX, |it| it.count > 1 || is_meant(it)).await?;
         if self.reader.is_from_ledger {
-            return self.kept_flows(|it| (since..until).contains(&it.due_at) && is_due_time(it) && is_meant(it)).await;
+            return self.kept_flows(|it| (since..until).contains(&it.due_at) && is_meant(it)).await;
         }
         families.retain(|family| is_meant(&family.occurrences[0]));
         Ok(families)
@@ -197,7 +196,7 @@ impl Search<'_, '_> {
     async fn with_split_runs(&mut self, runs: &[RunId]) -> Result<Vec<Family>, EngineError> {
         let (Some(first), Some(last)) = (runs.iter().min(), runs.iter().max()) else { return Ok(Vec::new()) };
         let times = BTreeSet::from_iter(runs.iter().map(|run| run.instant()));
-        let families = self.of_span(first.instant(), last.instant() + 1, |it| times.contains(&it.due_at)).await?;
+        let families = self.of_span(first.instant(), last.instant() + 1, |it| times.contains(&it.due_at) && !it.is_manual).await?;
         for run in runs {
             if *run != single_times::id(self.root.id, run.instant()) || families.iter().all(|it| it.occurrences[0].due_at != run.instant())
             {
@@ -304,7 +303,7 @@ fn not_of_job(run: RunId) -> EngineError {
 }
 
 fn needs_database() -> EngineError {
-    EngineError::Unavailable("the database is down. Without it, only a named flow of the last 7 days can be repaired".into())
+    EngineError::Unavailable("the database is down. Without it, only a flow of the last 7 days can be repaired, and not with `all`".into())
 }
 
 /// The root of a job's flow.

@@ -163,8 +163,10 @@ impl Planner<'_> {
     fn is_twin(&self, other: &Occurrence) -> bool {
         let root = self.root;
         let lacks_values = |it: &Occurrence| it.started_at.is_none() && it.parameters.is_empty();
-        let has_same_values = other.parameters == root.parameters || lacks_values(other) || lacks_values(root);
-        if other.date != root.date || other.due_at == root.due_at || other.key.is_some() || !has_same_values {
+        if other.date != root.date || other.due_at == root.due_at || other.key.is_some() {
+            return false;
+        }
+        if other.parameters != root.parameters && !lacks_values(other) && !lacks_values(root) {
             return false;
         }
         let is_later = other.due_at > root.due_at;
