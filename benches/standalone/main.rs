@@ -32,6 +32,7 @@ fn main() -> anyhow::Result<()> {
         ("calendars", jobs::with_calendars),
         ("backfill", support::backfill::run::<(server::Server, tempfile::TempDir)>),
         ("occurrences", occurrences::run),
+        ("repairs", support::repairs::run::<(server::Server, tempfile::TempDir)>),
         ("input", input::run),
         ("masking", masking::run),
         ("readers", readers::run),

@@ -7,6 +7,7 @@ pub mod calendars;
 pub mod figures;
 pub mod flows;
 pub mod occurrences;
+pub mod repairs;
 pub mod starts;
 pub mod teams;
 pub mod versus;

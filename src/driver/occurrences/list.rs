@@ -149,7 +149,8 @@ impl Reader<'_> {
         let (Some(job), Some(until), None) = (query.job, query.until, query.after) else { return Ok(Vec::new()) };
         let root = self.ledger.graph().root_of(job);
         let filter = RunFilter { job: Some(root), states: vec![RunState::Skipped], since: Some(until), until: None };
-        let later = self.stored(self.inner.store.runs(&filter, None, READ_RUNS_MAX as u32)).await?;
+        let mut later = self.stored(self.inner.store.runs(&filter, None, READ_RUNS_MAX as u32)).await?;
+        later.extend(self.inner.look(self.ledger.clone(), move |ledger| live_runs::runs(ledger, &filter, None, READ_RUNS_MAX)).await);
         let Some(row) = later.into_iter().find(|run| run.skipped_from.is_some_and(|from| from < until)) else { return Ok(Vec::new()) };
         let Some(skipped) = self.family_with(row.id).await?.of(job).filter(|it| self.matches(query, it)).cloned() else {
             return Ok(Vec::new());

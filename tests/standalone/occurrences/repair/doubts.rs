@@ -80,7 +80,7 @@ fn a_done_step_that_has_left_for_a_new_one_is_a_doubt() {
 }
 
 #[test]
-fn a_lost_command_and_a_result_from_a_backup_are_doubts() {
+fn an_unknown_result_and_one_from_a_backup_are_doubts() {
     let mut site = Site::new("{name: pay}\n{name: load}");
     let failed = site.fail_once("load", "load");
     site.set("pay", "hold");
@@ -92,10 +92,14 @@ fn a_lost_command_and_a_result_from_a_backup_are_doubts() {
     assert_has(site.doubts("pay", open, "may_be_done"), "does not say");
     assert_has(site.doubts("load", failed, "may_be_done"), "backup");
     force(&site, "pay", open);
+}
 
+#[test]
+fn a_lost_command_is_a_doubt() {
+    let mut site = Site::new("{name: load}");
     site.set("load", "hold");
-    let lost = site.run("load");
-    site.wait_starts("load", 2);
+    let lost = site.fire("load");
+    site.wait_starts("load", 1);
     site.server.kill();
     site.server.wait_exit();
     site.start_again();
