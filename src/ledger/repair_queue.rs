@@ -23,8 +23,8 @@ pub struct RepairTerms {
 /// Other work that may do the same. If it succeeds while the repair waits, the repair does not start. A forced repair has none.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Rivals {
-    /// A manual run of this job with these parameters.
-    pub manual_run: Option<(JobId, Values)>,
+    /// A manual run of one of these steps, with these parameters.
+    pub manual_runs: Vec<(JobId, Values)>,
     /// A later timer or delivery with the same key.
     pub later_timer: bool,
     /// A later due time. The commands read `CHRONO_FLOW_LAST_SUCCESS_AT`, so that one covers the span of this one.

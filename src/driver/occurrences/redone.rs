@@ -13,10 +13,12 @@ use super::reader::Reader;
 const SEARCHED_MAX: usize = 50;
 /// That for a repair covers more, because it begins with the day of the oldest work.
 const SEARCHED_SINCE_MAX: usize = 5_000;
+/// Each step costs a search.
+const SEARCHED_STEPS_MAX: usize = 100;
 
 fn later_of(later: &Occurrence, own: &Occurrence) -> Later {
     let is_flow = later.flow_id.is_some() && (!later.is_partial || later.steps.len() > 1);
-    Later { run: later.run_id, has_steps: is_flow && does_work_of(later, own) }
+    Later { run: later.run_id, job: own.job_id, has_steps: is_flow && does_work_of(later, own) }
 }
 
 /// Reads the newest occurrences of each job once.
@@ -40,6 +42,20 @@ impl Redone {
                 place.insert(reader.page(&OccurrenceQuery { since: self.since, limit, ..newest_of(job) }).await?.occurrences)
             }
         })
+    }
+
+    /// Like `find`, but it also looks for a manual run of each other step that has work left.
+    pub async fn find_for_any_step(&mut self, reader: &mut Reader<'_>, family: &[Occurrence]) -> Result<Option<Later>, EngineError> {
+        if let Some(later) = self.find(reader, family).await? {
+            return Ok(Some(later));
+        }
+        let left = family.iter().skip(1).filter(|step| step.result != OccurrenceResult::Open && step.verdict().has_work_left());
+        for own in left.take(SEARCHED_STEPS_MAX) {
+            if let Some(later) = by_hand(own, self.newest(reader, own.job_id).await?) {
+                return Ok(Some(later_of(later, own)));
+            }
+        }
+        Ok(None)
     }
 
     /// `family` begins with the root.
@@ -66,7 +82,11 @@ async fn set_again(reader: &mut Reader<'_>, root: &Occurrence) -> Result<Option<
     let query = OccurrenceQuery { key: KeyFilter::Only(key.clone()), since: Some(root.due_at + 1), ..newest_of(root.job_id) };
     let started = reader.page(&query).await?.occurrences.into_iter().find(|it| it.result != OccurrenceResult::Excused);
     let waiting = reader.ledger.timers().get(root.job_id, key).filter(|timer| timer.at != root.due_at);
-    Ok(started.map(|later| later_of(&later, root)).or(waiting.map(|timer| Later { run: timer.run_id(), has_steps: false })))
+    Ok(started.map(|later| later_of(&later, root)).or(waiting.map(|timer| Later {
+        run: timer.run_id(),
+        job: root.job_id,
+        has_steps: false,
+    })))
 }
 
 /// A manual run stands in for work only until the schedule runs again. For a timer, only parameters can show that it was meant.
@@ -77,10 +97,7 @@ fn by_hand<'a>(own: &Occurrence, newest_first: &'a [Occurrence]) -> Option<&'a O
 }
 
 fn does_work_of(later: &Occurrence, own: &Occurrence) -> bool {
-    // Work that has not started may lack the defaults.
-    let lacks_values = |it: &Occurrence| it.started_at.is_none() && it.parameters.is_empty();
     // Its own command counts, and not the steps after it.
     let verdict = later.steps.first().map_or(later.verdict(), |step| step.verdict());
-    (verdict.is_success() || verdict.result == OccurrenceResult::Open)
-        && (later.parameters == own.parameters || lacks_values(own) || lacks_values(later))
+    (verdict.is_success() || verdict.result == OccurrenceResult::Open) && later.may_have_parameters_of(own)
 }

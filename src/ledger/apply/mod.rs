@@ -122,6 +122,19 @@ fn apply_one(ledger: &mut Ledger, turn: &mut Turn, command: Command) -> Reply {
 
 /// Draws the consequences of the ends that a command has caused. So no command finds runs opened or closed behind its back.
 fn settle(ledger: &mut Ledger, turn: &mut Turn) {
+    loop {
+        settle_ends(ledger, turn);
+        let begun = repair_turns::begin_next(ledger, turn);
+        if begun.is_empty() {
+            return;
+        }
+        for flow in begun {
+            flows::end_carried_steps(ledger, turn, flow);
+        }
+    }
+}
+
+fn settle_ends(ledger: &mut Ledger, turn: &mut Turn) {
     health::judge_ends(ledger, turn);
     while let Some((id, at)) = turn.unsettled.pop_last() {
         let result = flows::go_on(ledger, turn, at, id);
@@ -133,7 +146,6 @@ fn settle(ledger: &mut Ledger, turn: &mut Turn) {
         calendars::settle_backfill(ledger, turn, at, id);
     }
     timer_queues::end_finished(ledger, turn);
-    repair_turns::begin_next(ledger, turn);
 }
 
 fn raise(ledger: &mut Ledger, new_level: u32) -> Reply {

@@ -15,19 +15,23 @@ use chrono_flow_model::{JobId, Reason, RunId, RunState, UnixMs};
 use super::run_end::RunEnd;
 use super::turn::Turn;
 
-/// Any command can leave a job free, so this follows each. It looks only at the roots that have a waiting repair.
-pub(super) fn begin_next(ledger: &mut Ledger, turn: &mut Turn) {
+/// Any command can leave a job free, so this follows each. It looks only at the roots that have a waiting repair. Returns the flows that
+/// have begun.
+pub(super) fn begin_next(ledger: &mut Ledger, turn: &mut Turn) -> Vec<RunId> {
+    let mut begun = Vec::new();
     let mut last_root = None;
     while let Some(root) = ledger.repair_queue.root_after(last_root) {
         last_root = Some(root);
         while let Some(flow) = next_of(ledger, root) {
             ledger.repair_queue.begin(flow);
+            begun.push(flow);
             let waiting_steps = ledger.group(flow).into_iter().flat_map(|flow| &flow.members).filter(|step| step.open_run().is_some());
             for step in waiting_steps {
                 turn.touch(Effect::Waiting(step.job));
             }
         }
     }
+    begun
 }
 
 /// The oldest waiting repair of a root, if its turn has come.
@@ -43,9 +47,8 @@ fn next_of(ledger: &Ledger, root: JobId) -> Option<RunId> {
     if ledger.waiting_of(root).any(|fire| fire.kind != WaitingKind::Deferred) {
         return None;
     }
-    // Somebody runs the failed step by hand right now. Its result decides whether the repair is still needed.
-    let rival = ledger.repair_queue.get(flow)?.terms.rivals.manual_run.as_ref();
-    if rival.is_some_and(|(job, _)| ledger.has_open(*job)) {
+    // Somebody runs a step by hand right now. Its result decides whether the repair is still needed.
+    if ledger.repair_queue.get(flow)?.terms.rivals.manual_runs.iter().any(|(job, _)| ledger.has_open(*job)) {
         return None;
     }
     Some(flow)
@@ -61,14 +64,16 @@ pub(super) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
     if kind.is_part {
         return;
     }
-    let root = ledger.graph().root_of(run.job);
     let at = end.outcome.finished_at;
     let redone = match kind.origin {
         RunOrigin::Manual => {
-            let own = Some((run.job, used_by(ledger, run.id).unwrap_or_default()));
-            waiting_where(ledger, root, |_, repair| repair.terms.rivals.manual_run == own && repair.due < run.scheduled_at)
+            let own = (run.job, used_by(ledger, run.id).unwrap_or_default());
+            let is_redone = |_, repair: &OpenRepair| repair.due < run.scheduled_at && repair.terms.rivals.manual_runs.contains(&own);
+            // The flow of a manual run can begin at any step.
+            let roots = ledger.graph().with_ancestors([run.job]);
+            roots.into_iter().flat_map(|root| waiting_where(ledger, root, is_redone)).collect()
         }
-        RunOrigin::Timer => waiting_where(ledger, root, |flow, repair| {
+        RunOrigin::Timer => waiting_where(ledger, ledger.graph().root_of(run.job), |flow, repair| {
             repair.terms.rivals.later_timer && repair.due < run.scheduled_at && ledger.key_of(flow) == ledger.key_of(run.id)
         }),
         RunOrigin::Fire | RunOrigin::Backfill(_) => return,

@@ -57,14 +57,15 @@ impl Ledger {
     /// The job whose value a run gets: its own, or that of its root. None for manual runs, backfills, and repeats of what was done.
     pub fn coverage_source(&self, run: &OpenRun) -> Option<JobId> {
         match self.membership(run.id) {
-            Some(place) if self.repair_queue.get(place.id).is_some() => self
-                .group(place.id)
-                .map(|flow| flow.job())
-                .filter(|root| self.is_strict(*root) && self.occurrences().is_of_due_time(place.id)),
-            Some(_) if self.flows.repeat_of(run.id).is_some_and(|round| round.is_recalled) => None,
-            Some(place) => {
-                self.group(place.id).filter(|flow| self.is_strict(flow.job()) && self.flows.is_of_fire(place.id)).map(|flow| flow.job())
+            Some(place)
+                if self.repair_queue.get(place.id).is_none() && self.flows.repeat_of(run.id).is_some_and(|round| round.is_recalled) =>
+            {
+                None
             }
+            Some(place) => self
+                .group(place.id)
+                .filter(|flow| self.is_strict(flow.job()) && self.occurrences().moves_last_success(place.id))
+                .map(|flow| flow.job()),
             None => (!run.is_by_hand).then_some(run.job),
         }
     }

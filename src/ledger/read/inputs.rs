@@ -79,11 +79,10 @@ impl Ledger {
 }
 
 fn last_success_for(ledger: &Ledger, run: RunId) -> Option<UnixMs> {
-    let flow = ledger.flows.flow_or_run(run);
-    match ledger.repair_queue.get(flow) {
-        Some(repair) => ledger.occurrences().last_success_for_repair(flow, repair),
-        None => ledger.covered_up_to(ledger.coverage_source(ledger.open.get(&run)?)?),
-    }
+    let covered = ledger.covered_up_to(ledger.coverage_source(ledger.open.get(&run)?)?);
+    let Some(repair) = ledger.repair_queue.get(ledger.flows.flow_or_run(run)) else { return covered };
+    // A repair gets the newest success before its own time. That can be an older repair, which has ended while this one waited.
+    covered.filter(|covered| *covered < repair.due).max(repair.terms.last_success)
 }
 
 /// The values that the command of an open or waiting run gets: the given ones, and the defaults of the others.

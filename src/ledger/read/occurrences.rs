@@ -7,7 +7,6 @@ use uuid::Uuid;
 use crate::command::Request;
 use crate::groups::{Group, GroupId};
 use crate::occurrences::{Healths, Needed};
-use crate::repair_queue::OpenRepair;
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::{JobHealth, JobId, Only, Outcome, RunId, TimerName, Undone, UnixMs, level};
 
@@ -58,16 +57,6 @@ impl<'a> Occurrences<'a> {
     /// Whether a flow gets `CHRONO_FLOW_LAST_SUCCESS_AT`, and moves it on by its success. Backfills and repeats don't.
     pub(crate) fn moves_last_success(self, flow: RunId) -> bool {
         self.ledger.flows.is_of_fire(flow) || (self.ledger.repair_queue.get(flow).is_some() && self.is_of_due_time(flow))
-    }
-
-    /// The value of that variable for a run of `repair`: the newest success before its own due time.
-    pub(crate) fn last_success_for_repair(self, flow: RunId, repair: &OpenRepair) -> Option<UnixMs> {
-        if !self.ledger.is_strict(repair.root) || !self.is_of_due_time(flow) {
-            return None;
-        }
-        // The ledger's value also counts the repairs of older times that have succeeded while this one waited.
-        let covered = self.ledger.covered_up_to(repair.root).filter(|covered| *covered < repair.due);
-        covered.max(repair.terms.last_success)
     }
 
     /// Whether a recent repair has done all the work of a job's root for this time.

@@ -154,6 +154,13 @@ impl Occurrence {
         is_left_timer || (is_undone && self.cause != Some(Cause::Requested))
     }
 
+    /// Whether both may have the same parameters. Work that has not started can lack even its defaults.
+    #[doc(hidden)]
+    pub fn may_have_parameters_of(&self, other: &Occurrence) -> bool {
+        let lacks_values = |it: &Occurrence| it.started_at.is_none() && it.parameters.is_empty();
+        self.parameters == other.parameters || lacks_values(self) || lacks_values(other)
+    }
+
     /// Whether a repeat could do the work a second time, although this does not show as done.
     pub fn may_be_done(&self) -> bool {
         self.may_be_repaired || self.redone_by.is_some() || self.result == OccurrenceResult::Unknown

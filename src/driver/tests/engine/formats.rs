@@ -331,7 +331,7 @@ fn queued_repair(ledger: &Ledger, at: UnixMs) -> Command {
         request_keys: Vec::new(),
         defaults: BTreeMap::new(),
     };
-    let rivals = Rivals { manual_run: Some((job, [("A".into(), "b".into())].into())), later_timer: true, later_fire: true };
+    let rivals = Rivals { manual_runs: vec![(job, [("A".into(), "b".into())].into())], later_timer: true, later_fire: true };
     let terms = RepairTerms { carried: [3].into(), last_success: Some(DAY), rivals };
     Command::Occurrence(OccurrenceCommand::QueueRepair(Box::new(QueuedRepair { repair, terms })))
 }

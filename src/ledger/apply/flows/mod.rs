@@ -27,7 +27,7 @@ use begin::{spread, start_flow};
 pub(super) use begin::launch;
 pub(super) use bind::{bind, index_ties};
 pub(super) use overlap::replace_open;
-pub(super) use release::go_on;
+pub(super) use release::{end_carried_steps, go_on};
 
 pub(super) fn apply_flow(ledger: &mut Ledger, turn: &mut Turn, command: FlowCommand) -> Reply {
     match command {

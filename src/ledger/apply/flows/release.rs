@@ -142,9 +142,11 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
     {
         return Ok(Some(Outcome { error: Some(note.clone()), ..Outcome::unstarted(RunState::Succeeded, None, at) }));
     }
-    if let Some(done) = carried_success(ledger, id) {
-        let note = format!("its work is kept from run {}", done.run);
-        return Ok(Some(Outcome { error: Some(note), ..runs::spared(at, done) }));
+    // A repair that is stopped before its turn must leave no success, or its flow would count in place of the earlier one.
+    match carried_success(ledger, id) {
+        Some(done) if !ledger.repair_queue.is_waiting(id.group.flow) => return Ok(Some(carried(at, done))),
+        Some(_) if group.stop.is_none() => return Ok(None),
+        Some(_) | None => {}
     }
     let is_owed = ledger.flows.is_owed(id.group.flow, member.stage());
     if let Some((state, reason)) = group.stop.filter(|(_, reason)| *reason != Reason::Upstream && !is_owed) {
@@ -164,6 +166,23 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
     // Its lost run has succeeded since the resume began (PROTOCOL F3).
     let success = member.last.filter(|last| last.state == RunState::Succeeded && ledger.flows.is_resumed(id));
     Ok(success.map(|success| runs::spared(at, success)))
+}
+
+/// Ends the carried steps that have waited at the gate for the turn of their repair.
+pub(crate) fn end_carried_steps(ledger: &mut Ledger, turn: &mut Turn, flow: RunId) {
+    let Some(repair) = ledger.repair_queue.get(flow) else { return };
+    for step in repair.terms.carried.clone() {
+        let id = MemberId::of_step(flow, step);
+        let Some(run) = ledger.flows.member(id).and_then(|member| ledger.open_run(member.open_run()?)).cloned() else { continue };
+        if let (Some(done), Some(membership)) = (carried_success(ledger, id), ledger.membership(run.id)) {
+            let outcome = carried(membership.released_at, done);
+            runs::end_run(ledger, turn, &run, &outcome, Sequel::Result);
+        }
+    }
+}
+
+fn carried(at: UnixMs, done: End) -> Outcome {
+    Outcome { error: Some(format!("its work is kept from run {}", done.run)), ..runs::spared(at, done) }
 }
 
 /// The success that a step had in an earlier flow of the same work. It counts whatever its new parents do, or the next repair would run

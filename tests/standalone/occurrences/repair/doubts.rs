@@ -122,3 +122,17 @@ fn a_value_that_the_record_lacks_is_a_doubt() {
     site.ends("extract", due, "done");
     assert_eq!(site.notes("mail"), ["ann"]);
 }
+
+#[test]
+fn a_manual_run_of_any_step_that_would_run_is_a_doubt_which_its_mark_ends() {
+    let site = Site::new("{name: extract}\n{name: load, after: [extract]}\n{name: mail, after: [extract]}");
+    site.set("mail", "fail");
+    let due = site.fail_once("extract", "load");
+    site.clear("mail", "fail");
+    site.run_to("mail", "done");
+    let doubt = site.doubts("extract", due, "may_be_done");
+    site.client().ok(commands(&doubt)[0].strip_prefix("chrono-flow ").unwrap());
+    site.ends("mail", due, "done marked_done");
+    site.ends("extract", due, "failed");
+    assert_eq!(site.repair_at("extract", due)["run"], json!(["load"]));
+}

@@ -109,6 +109,7 @@ fn timers_are_repaired_by_their_keys_or_all_unless_they_are_dismissed() {
     site.clear("mail", "fail");
     site.repair("mail", json!({"key": ["bob"]}), 202);
     site.ends("mail", bob, "done");
+    assert_eq!(states(&site.repair("mail", json!({"when": [date(ann)], "dry_run": true}), 200)), ["planned"]);
     site.repair("mail", json!({"all": true}), 202);
     site.ends("mail", ann, "done");
     assert_eq!(site.notes("mail"), ["bob", "ann"]);

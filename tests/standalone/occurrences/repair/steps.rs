@@ -101,6 +101,7 @@ fn a_handler_runs_again_if_its_step_fails_again_and_a_failed_clean_up_runs_alone
         "{name: extract}
          {name: load, after: [extract]}
          {name: tell, after: [{job: load, on: failure}]}
+         {name: tell-more, after: [tell]}
          {name: clean, after: [{job: extract, on: flow_end}], undoes: false}",
     );
     let due = site.fail_once("extract", "load");
@@ -115,7 +116,7 @@ fn a_handler_runs_again_if_its_step_fails_again_and_a_failed_clean_up_runs_alone
     site.patch("clean", json!({"undoes": null}));
     assert_eq!(keeps_and_runs(&site.repair_at("extract", due)), json!([["extract", "load"], ["clean"]]));
     site.ends("extract", due, "done");
-    assert_eq!(["extract", "load", "tell", "clean"].map(|step| site.done(step).len()), [1, 1, 2, 3]);
+    assert_eq!(["extract", "load", "tell", "tell-more", "clean"].map(|step| site.done(step).len()), [1, 1, 2, 2, 3]);
 }
 
 #[test]
@@ -129,4 +130,12 @@ fn each_repair_gets_the_last_success_before_its_own_time() {
     site.repair("export", json!({"when": [instant(failed[0])], "again": true}), 202);
     site.ends("export", failed[0], "done");
     assert_eq!(site.notes("export")[1..], [first, failed[0], failed[1], first].map(instant));
+}
+
+#[test]
+fn a_step_that_was_not_needed_is_in_the_plan_if_its_new_edge_holds() {
+    let site = Site::new("{name: extract}\n{name: load, after: [extract]}\n{name: tell, after: [{job: extract, on: failure}]}");
+    let due = site.fail_once("extract", "load");
+    site.patch("tell", json!({"after": [{"job": "extract", "on": "done"}]}));
+    assert_eq!(site.repair_at("extract", due)["run"], json!(["load", "tell"]));
 }

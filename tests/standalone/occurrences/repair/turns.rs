@@ -96,6 +96,8 @@ fn a_waiting_repair_does_not_start_after_a_later_success_has_covered_it() {
 fn a_waiting_repair_can_be_cancelled_and_then_changes_nothing() {
     let site = Site::new("{name: extract, overlap: skip}\n{name: load, after: [extract]}");
     let nights = site.failed_nights("extract", "load", 3);
+    // With other edges, each repair gets a new flow, into which it carries the success of `extract`.
+    site.add("{name: mail, after: [load]}");
     site.set("load", "hold");
     let answer = site.repair("extract", json!({"all": true}), 202);
     let flow = text(&answer["occurrences"][1]["flow_id"]);
@@ -103,4 +105,22 @@ fn a_waiting_repair_can_be_cancelled_and_then_changes_nothing() {
     site.ends("extract", nights[1], "failed failed");
     site.clear("load", "hold");
     eventually("the others are done", || (site.done("load") == [nights[0], nights[2]]).then_some(()));
+}
+
+#[test]
+fn the_waiting_repair_of_a_step_that_ran_alone_is_dropped_too() {
+    let site = Site::new("{name: extract}\n{name: load, after: [extract], overlap: queue_all}");
+    site.set("load", "fail");
+    let failed = site.run_to("load", "failed");
+    site.clear("load", "fail");
+    site.patch("load", json!({"parameters": {"WHO": "nobody"}}));
+    site.set("load", "hold-ann");
+    let other = site.run_for("load", "ann");
+    site.wait_starts("load", 2);
+    site.repair_at("load", failed);
+    let same = site.run("load");
+    site.clear("load", "hold-ann");
+    site.ends("load", same, "done");
+    site.ends("load", failed, "failed failed");
+    assert_eq!(site.done("load"), [other, same]);
 }

@@ -19,7 +19,7 @@ use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, REPAIRS_MAX, Rep
 use chrono_flow_model::time::DAY_MS;
 use chrono_flow_model::{ErrorCode, Job, JobId, Occurrence, OccurrenceResult, UnixMs};
 
-use super::select::{Search, root_of};
+use super::select::{Search, is_taken_unnamed, root_of};
 
 /// The search for the last success of the schedule passes over this many manual ones.
 const MANUAL_SUCCESSES_MAX: usize = 100;
@@ -93,12 +93,13 @@ impl Planning<'_> {
             plan.shown.flow_id = root.flow_id;
             return Ok(plan);
         }
-        if !self.asked.names_work() && !root.needs_repair() && !matches!(root.result, OccurrenceResult::Done | OccurrenceResult::Open) {
-            let cause = format!("the newest time was left out on purpose: {}", root.text.trim_end_matches('.'));
+        let is_left = !matches!(root.result, OccurrenceResult::Done | OccurrenceResult::Open);
+        if is_left && !self.asked.names_work() && !is_taken_unnamed(&self.reader.ledger, root) {
+            let cause = "the newest work was cancelled, dismissed or left out on purpose";
             return Ok(plan.refused(FlowError::new(ErrorCode::Conflict, cause, "To run it anyway, name its date or its due time")));
         }
 
-        let redone = self.redone.find(&mut self.reader, &family.occurrences).await?;
+        let redone = self.redone.find_for_any_step(&mut self.reader, &family.occurrences).await?;
         let others = self.redone.newest(&mut self.reader, root.job_id).await?;
         let own = Occurrence { run_id: plan.shown.run_id, ..root.clone() };
         let work = Work::of(&own, Some(&self.root));

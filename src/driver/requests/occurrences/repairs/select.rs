@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::occurrences::reader::{Found, Reader};
 use chrono_flow_engine::query::occurrences::live::{Sought, Today};
+use chrono_flow_engine::query::occurrences::repair::id_of_split_time;
 use chrono_flow_interface::{EngineError, FlowError, KeyFilter, OccurrenceQuery};
+use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repairs::{ALL_WITHOUT_SINCE_MAX, REPAIRS_MAX, RepairJob, When};
 use chrono_flow_model::schedule::{JobFires, LocalClock};
@@ -58,15 +60,11 @@ impl Search<'_, '_> {
         let max = if since.is_some() { REPAIRS_MAX } else { ALL_WITHOUT_SINCE_MAX };
         let query = OccurrenceQuery { since, ..OccurrenceQuery::default() };
         let ledger = self.reader.ledger.clone();
-        let is_dismissed = |it: &Occurrence| {
-            let timer = it.key.clone().map(|key| TimerName { job: it.job_id, due: it.due_at, key });
-            timer.is_some_and(|timer| it.result != OccurrenceResult::Open && !ledger.occurrences().may_count_timer(&timer))
-        };
-        let mut families = self.listed(query, max, |it| is_undone_or_in_repair(it) && !is_dismissed(it)).await?;
+        let mut families = self.listed(query, max, |it| is_taken_unnamed(&ledger, it)).await?;
         if self.reader.is_from_ledger {
             return Err(needs_database());
         }
-        families.retain(|family| is_undone_or_in_repair(&family.occurrences[0]));
+        families.retain(|family| is_taken_unnamed(&self.reader.ledger, &family.occurrences[0]));
         if families.len() > max { Err(too_many(max)) } else { Ok(families) }
     }
 
@@ -119,7 +117,9 @@ impl Search<'_, '_> {
         // The only time of a day is named by that day. So it runs even if somebody has cancelled it.
         if families.len() > 1 {
             let is_done = |it: &Occurrence| it.result == OccurrenceResult::Done;
-            families.retain(|family| is_undone_or_in_repair(&family.occurrences[0]) || (is_again && is_done(&family.occurrences[0])));
+            families.retain(|family| {
+                is_taken_unnamed(&self.reader.ledger, &family.occurrences[0]) || (is_again && is_done(&family.occurrences[0]))
+            });
         }
         Ok(families)
     }
@@ -198,7 +198,7 @@ impl Search<'_, '_> {
         let times = BTreeSet::from_iter(runs.iter().map(|run| run.instant()));
         let families = self.of_span(first.instant(), last.instant() + 1, |it| times.contains(&it.due_at) && !it.is_manual).await?;
         for run in runs {
-            if *run != single_times::id(self.root.id, run.instant()) || families.iter().all(|it| it.occurrences[0].due_at != run.instant())
+            if *run != id_of_split_time(self.root.id, run.instant()) || families.iter().all(|it| it.occurrences[0].due_at != run.instant())
             {
                 return Err(not_of_job(*run));
             }
@@ -286,9 +286,14 @@ impl Search<'_, '_> {
     }
 }
 
-/// The second person who asks must learn that the work is being repaired, and not that there is none.
-fn is_undone_or_in_repair(it: &Occurrence) -> bool {
-    it.needs_repair() || (it.result == OccurrenceResult::Open && it.is_repaired)
+/// Undone work, unless it is a timer that somebody has dismissed.
+pub(super) fn is_taken_unnamed(ledger: &Ledger, it: &Occurrence) -> bool {
+    // The second person who asks must learn that the work is being repaired, and not that there is none.
+    if it.result == OccurrenceResult::Open {
+        return it.is_repaired;
+    }
+    let timer = it.key.clone().map(|key| TimerName { job: it.job_id, due: it.due_at, key });
+    it.needs_repair() && timer.is_none_or(|timer| ledger.occurrences().may_count_timer(&timer))
 }
 
 fn too_many(max: usize) -> EngineError {

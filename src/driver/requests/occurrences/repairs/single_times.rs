@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use uuid::Uuid;
-
 use crate::occurrences::reader::{Found, Reader};
 use chrono_flow_engine::query::occurrences::live::Sought;
+use chrono_flow_engine::query::occurrences::repair::id_of_split_time;
 use chrono_flow_interface::EngineError;
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repairs::REPAIRS_MAX;
 use chrono_flow_model::schedule::JobFires;
-use chrono_flow_model::{JobId, Run, RunId, UnixMs};
+use chrono_flow_model::{Run, UnixMs};
 
 /// The times of a family that lie in `span`, each with the repairs that it has had. Any other family comes back as it is. So does a
 /// range whose times today's schedule does not give, which the planner then refuses.
@@ -26,18 +25,12 @@ pub(super) async fn of(reader: &mut Reader<'_>, family: Family, span: Range<Unix
     // Twice the limit is enough to show that a request exceeds it, even if an earlier one has repaired as many as it could.
     let mut found = Found::default();
     for due in fires.last_between(first.max(span.start) - 1, last.min(span.end - 1), 2 * REPAIRS_MAX + 1) {
-        // Revision 0 says that the history has no such row, so that no advice names it.
         let single =
-            Run { id: id(row.job_id, due), scheduled_at: due, skipped_from: None, skipped_count: None, job_revision: 0, ..row.clone() };
+            Run { id: id_of_split_time(row.job_id, due), scheduled_at: due, skipped_from: None, skipped_count: None, ..row.clone() };
         found.runs.insert(single.id, single);
     }
     let singles = BTreeSet::from_iter(found.runs.keys().copied());
     let mut families = reader.complete(found, Sought::default()).await?;
     families.retain(|family| family.runs.iter().any(|run| singles.contains(&run.id)));
     Ok(families)
-}
-
-/// Stands for the run of one such time, in plans and requests.
-pub(super) fn id(job: JobId, due: UnixMs) -> RunId {
-    RunId::at(due, Uuid::new_v5(&Uuid::nil(), format!("skipped time of job {job}").as_bytes()).as_u128())
 }

@@ -2,9 +2,9 @@
 
 use chrono_flow_ledger::{Group, Member, Selection};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Cause, JobId, OccurrenceResult, On, Run, Stage, Trigger, Verdict};
+use chrono_flow_model::{Cause, JobId, OccurrenceResult, On, Run, Stage, Verdict};
 
-use super::planner::Planner;
+use super::planner::{Planner, has_started_command};
 
 /// One entry for each step of a flow. Parents come before their children.
 pub(super) struct Choice<'a>(Vec<Chosen<'a>>);
@@ -17,6 +17,8 @@ pub(super) struct Chosen<'a> {
     is_done: bool,
     /// Its work is void, and so is all that was built on it.
     starts_over: bool,
+    /// It is a handler, or follows one, and the work that it is about runs again. So it gets a new turn.
+    handles_new_work: bool,
     /// It runs if all steps before it succeed. A roll-back is selected, but not expected.
     is_expected: bool,
 }
@@ -73,14 +75,18 @@ impl Planner<'_> {
         for member in &flow.members {
             let verdict = self.verdict_of_step(member.job);
             let is_done = verdict.is_some_and(|verdict| verdict.result == OccurrenceResult::Done);
-            let was_not_needed = verdict.is_some_and(|verdict| !verdict.has_work_left());
+            // In a new flow, a step has no end yet. Its edges may hold there.
+            let was_not_needed = member.end.is_some() && verdict.is_some_and(|verdict| !verdict.has_work_left());
             let starts_over = from.contains(&member.job)
                 || self.was_rolled_back(member, verdict)
                 || choice.parents(member).any(|(_, parent)| parent.starts_over);
 
-            // A handler gets a new turn whenever the work that it is about runs again.
             let handles_new_work = match member.stage() {
-                Stage::Ordinary => choice.parents(member).any(|(on, parent)| on == On::Failure && parent.is_selected()),
+                Stage::Ordinary => choice.parents(member).any(|(on, parent)| match on {
+                    On::Failure => parent.is_selected(),
+                    On::Success => parent.handles_new_work,
+                    On::Done | On::FlowFailure | On::FlowEnd => false,
+                }),
                 stage => choice.steps().any(|earlier| earlier.member.stage() < stage && earlier.is_selected()),
             };
             let follows_new_work = choice.parents(member).any(|(_, parent)| parent.is_selected());
@@ -95,7 +101,7 @@ impl Planner<'_> {
                 Selection::Rest
             };
             let is_expected = selection.is_selected() && choice.holds_after_success(member);
-            choice.0.push(Chosen { member, selection, is_done, starts_over, is_expected });
+            choice.0.push(Chosen { member, selection, is_done, starts_over, handles_new_work, is_expected });
         }
         choice
     }
@@ -123,13 +129,12 @@ impl Planner<'_> {
         let own = self.counted_run(job).and_then(|run| run.flow.as_deref());
         self.family.runs.iter().filter(move |run| {
             let (Some(own), Some(place)) = (own, run.flow.as_deref()) else { return false };
-            let has_started = run.started_at.is_some() && run.trigger != Trigger::MarkDone;
             let is_about_it = if Stage::of(&place.after).is_final() {
                 !Stage::of(&own.after).is_final()
             } else {
                 place.after.iter().any(|edge| edge.on == On::Failure && edge.step == own.step)
             };
-            has_started && is_about_it && place.id == own.id && place.resumes >= own.resumes
+            has_started_command(run) && is_about_it && place.id == own.id && place.resumes >= own.resumes
         })
     }
 

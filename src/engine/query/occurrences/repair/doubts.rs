@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::choice::{Choice, Chosen};
 use super::past::GoneValue;
-use super::planner::{Origin, Planner};
+use super::planner::{Origin, Planner, is_split_time};
 
 /// The facts around an occurrence that its own record lacks.
 pub struct Context<'a> {
@@ -28,6 +28,8 @@ pub struct Context<'a> {
 #[derive(Clone, Copy)]
 pub struct Later {
     pub run: RunId,
+    /// The step whose work it does.
+    pub job: JobId,
     /// It does the same work in the later steps, too.
     pub has_steps: bool,
 }
@@ -65,20 +67,21 @@ impl Planner<'_> {
 
     /// The work that would raise a doubt if it succeeded while the repair waits.
     pub(super) fn rivals(&self, choice: &Choice<'_>, context: &Context<'_>) -> Rivals {
-        let cause = self.step_with_cause();
         // A manual run is for the present. So it stands in for a due time only until the schedule has run again.
         let has_run_since = |other: &Occurrence| !other.is_manual && other.due_at > self.root.due_at && other.result.has_run();
         let takes_manual_run = match self.origin() {
             Origin::Schedule | Origin::Manual => !context.others.iter().any(has_run_since),
-            Origin::Timer => !cause.parameters.is_empty(),
+            Origin::Timer => !self.root.parameters.is_empty(),
         };
-        let mut parameters = Values::from_iter(self.declared(cause.job_id).into_iter().filter_map(|(name, value)| Some((name, value?))));
-        parameters.extend(cause.parameters.clone());
-        Rivals {
-            manual_run: takes_manual_run.then_some((cause.job_id, parameters)),
-            later_timer: self.root.key.is_some(),
-            later_fire: self.reads_last_success(choice),
+        let mut manual_runs = Vec::new();
+        // A manual flow has its own clean-up, which says nothing about this work.
+        for step in choice.expected().filter(|step| takes_manual_run && !step.member.stage().is_final()) {
+            let job = step.member.job;
+            let mut parameters = Values::from_iter(self.declared(job).into_iter().filter_map(|(name, value)| Some((name, value?))));
+            parameters.extend(self.family.of(job).map(|own| own.parameters.clone()).unwrap_or_default());
+            manual_runs.push((job, parameters));
         }
+        Rivals { manual_runs, later_timer: self.root.key.is_some(), later_fire: self.reads_last_success(choice) }
     }
 
     fn why_it_may_still_run(&self, choice: &Choice<'_>) -> Option<String> {
@@ -107,7 +110,7 @@ impl Planner<'_> {
             let time = self.local_time(redone.run.instant());
             match self.origin() {
                 Origin::Timer => format!("the later run {} for {time} has the same key or parameters", redone.run),
-                Origin::Schedule | Origin::Manual => format!("the manual run {} at {time} has the same parameters", redone.run),
+                Origin::Schedule | Origin::Manual => format!("the manual run {} at {time} does the same", redone.run),
             }
         } else if let Some(twin) = context.others.iter().find(|other| self.is_twin(other)) {
             format!("the run for {} has the same day and parameters", self.local_time(twin.due_at))
@@ -159,27 +162,27 @@ impl Planner<'_> {
         has_good_part && step.is_selected() && !step.runs_anew()
     }
 
-    /// Two occurrences that do the work of one day. The repair of both, or of one after the other is done, would do it twice.
+    /// Whether another occurrence is for the same day, and has the better claim to its work. Of two such, only one is ever without doubt.
+    ///
+    /// | this is | the other one is |
+    /// |---|---|
+    /// | a manual run | the due time before it, which it was to make up for, or a later try by hand |
+    /// | a due time of a daily job | the second one that an edit has given the day, if that is done or later |
     fn is_twin(&self, other: &Occurrence) -> bool {
         let root = self.root;
-        let lacks_values = |it: &Occurrence| it.started_at.is_none() && it.parameters.is_empty();
-        if other.date != root.date || other.due_at == root.due_at || other.key.is_some() {
-            return false;
-        }
-        if other.parameters != root.parameters && !lacks_values(other) && !lacks_values(root) {
+        if other.date != root.date || other.due_at == root.due_at || other.key.is_some() || !other.may_have_parameters_of(root) {
             return false;
         }
         let is_later = other.due_at > root.due_at;
-        let needs_repair = other.result.is_undone() || other.result == OccurrenceResult::Unknown;
+        let has_needed_repair = other.needs_repair() || other.is_repaired;
         match self.origin() {
             Origin::Timer => false,
-            // Somebody has tried by hand what the night did not get done. The repair belongs to the night, or to the last try.
-            Origin::Manual if other.is_manual => is_later && (needs_repair || other.is_repaired),
-            Origin::Manual => !is_later && (needs_repair || other.is_repaired),
-            // An edit has moved a daily job to another time, so the day has two.
+            Origin::Manual if other.is_manual => is_later && has_needed_repair,
+            Origin::Manual => !is_later && has_needed_repair,
             Origin::Schedule if other.is_manual => false,
             Origin::Schedule => {
-                (other.verdict().is_success() || (is_later && other.result != OccurrenceResult::Excused)) && self.is_daily()
+                let has_claim = other.verdict().is_success() || (is_later && other.result != OccurrenceResult::Excused);
+                has_claim && self.is_daily()
             }
         }
     }
@@ -217,7 +220,8 @@ impl Planner<'_> {
 
     /// The advice to record the work as done, if the mark would be accepted.
     fn mark(&self, context: &Context<'_>) -> Option<Advice> {
-        let run: &Run = self.counted_run(self.step_with_cause().job_id).filter(|run| run.job_revision > 0 || run.flow.is_some())?;
+        let step = context.redone.map_or(self.step_with_cause().job_id, |redone| redone.job);
+        let run: &Run = self.counted_run(step).filter(|run| !is_split_time(run))?;
         let redone_by = context.redone.filter(|redone| redone.has_steps).map(|redone| redone.run);
         let planner = Planner { root: &Occurrence { redone_by, ..self.root.clone() }, ..*self };
         let mark = RepairRequest::MarkDone { steps: Vec::new(), reason: String::new(), values: Values::new() };

@@ -39,7 +39,7 @@ pub use doubts::{Context, Later};
 use draft::Source;
 pub use draft::new_flow_id;
 pub use plan::{Objection, RepairPlan};
-pub use planner::Planner;
+pub use planner::{Planner, id_of_split_time};
 pub use work_left::{Decision, Wish, WorkLeft};
 
 impl Planner<'_> {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::query::occurrences::live::Today;
 use chrono_flow_ledger::{Ledger, Member};
 use chrono_flow_model::occurrences::history::{Edges, Family};
-use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs};
+use uuid::Uuid;
 
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
@@ -96,4 +97,13 @@ impl Planner<'_> {
 /// Whether a command has started for this run. A mark has a start, but no command and no parameters.
 pub(super) fn has_started_command(run: &Run) -> bool {
     run.started_at.is_some() && run.trigger != Trigger::MarkDone
+}
+
+/// Stands for the run of one of several times that were skipped together, in plans and requests. The history has one row for all.
+pub fn id_of_split_time(job: JobId, due: UnixMs) -> RunId {
+    RunId::at(due, Uuid::new_v5(&Uuid::nil(), format!("skipped time of job {job}").as_bytes()).as_u128())
+}
+
+pub(super) fn is_split_time(run: &Run) -> bool {
+    run.id == id_of_split_time(run.job_id, run.scheduled_at)
 }

@@ -14,7 +14,7 @@ use super::doubts::Context;
 use super::draft::{Draft, Source, new_flow_id};
 use super::past::GoneValue;
 use super::plan::Objection;
-use super::planner::{Origin, Planner};
+use super::planner::{Origin, Planner, is_split_time};
 
 /// The request of a user, for one occurrence.
 pub struct Wish<'a> {
@@ -49,6 +49,15 @@ struct Earlier {
     flow: Group,
 }
 
+/// The flow in which a repair runs. All numbers of steps are those of `draft`.
+struct Round {
+    draft: Draft,
+    /// None if the ledger has that flow.
+    past: Option<PastFlow>,
+    gone: Option<GoneValue>,
+    carried: BTreeSet<u32>,
+}
+
 impl Planner<'_> {
     /// The caller adds what needs more reads of the database: `Repair::overtaken`, `Repair::defaults` and `RepairTerms::last_success`.
     pub fn decide(&self, wish: &Wish<'_>, context: &Context<'_>) -> Result<Decision, Objection> {
@@ -71,30 +80,17 @@ impl Planner<'_> {
         let choice = self.choose(steps, wish.from);
         self.check_choice(&choice, is_same_flow)?;
 
-        let mut terms = RepairTerms::default();
-        let (mut past, gone) = match &earlier {
-            Some(earlier) => self.past_of(earlier, &choice),
-            None => (None, None),
-        };
-        let draft = match &earlier {
-            Some(earlier) if is_same_flow => {
-                past = past.filter(|_| earlier.source == Source::History);
-                Draft::new(earlier.id, earlier.source, earlier.flow.clone(), choice.action())
-            }
-            earlier => {
-                let flow = self.carry_over(today.clone(), earlier.as_ref(), &choice, &mut terms.carried);
-                let draft = Draft::new(new_flow_id(self.root, wish.request), Source::TodaysEdges, flow, choice.action());
-                past = Some(self.renumbered(&draft, past));
-                draft
-            }
+        let Round { draft, past, gone, carried } = match &earlier {
+            Some(earlier) if is_same_flow => self.next_round(earlier, &choice),
+            earlier => self.round_in_new_flow(today.clone(), earlier.as_ref(), &choice, wish.request),
         };
         self.check_old_edges(&draft)?;
         self.check_drained_workers(&draft)?;
         self.check_old_values(&draft, past.as_ref())?;
 
-        let gone = gone.or_else(|| self.value_gone_for_new_step(&draft, &choice));
         let doubts = self.doubts(&choice, gone.as_ref(), past.as_ref(), context);
-        terms.rivals = if self.root.result == OccurrenceResult::Done { Rivals::default() } else { self.rivals(&choice, context) };
+        let rivals = if self.root.result == OccurrenceResult::Done { Rivals::default() } else { self.rivals(&choice, context) };
+        let terms = RepairTerms { carried, last_success: None, rivals };
         Ok(Decision::Repair(Box::new(WorkLeft {
             run: choice.expected().map(|step| self.name(step.member)).collect(),
             keep: choice.kept().map(|step| self.name(step.member)).collect(),
@@ -159,21 +155,40 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The parts and values of the earlier flow, by its own numbers of steps.
-    fn past_of(&self, earlier: &Earlier, choice: &Choice<'_>) -> (Option<PastFlow>, Option<GoneValue>) {
-        let draft = Draft::new(earlier.id, earlier.source, earlier.flow.clone(), choice.action());
-        let (mut past, gone) = self.past_flow(&draft);
-        if earlier.source == Source::History {
-            // A step that has left the flow does not run, so it lacks nothing.
-            return (Some(past), gone.into_iter().find(|value| choice.has(value.job)));
+    fn next_round(&self, earlier: &Earlier, choice: &Choice<'_>) -> Round {
+        let draft = earlier.draft(choice);
+        if earlier.source == Source::Ledger {
+            return Round { draft, past: None, gone: None, carried: BTreeSet::new() };
         }
-        let steps = 0..earlier.flow.members.len() as u32;
-        past.parts = steps.filter_map(|step| Some((step, Group::clone(self.ledger.parts_of(earlier.id, step)?)))).collect();
-        (Some(past), None)
+        let (past, gone) = self.past_flow(&draft);
+        Round { draft, past: Some(past), gone: gone.into_iter().next(), carried: BTreeSet::new() }
     }
 
-    /// Gives today's flow the results and values of the steps that are kept, and notes those in `carried`.
-    fn carry_over(&self, mut today: Group, earlier: Option<&Earlier>, choice: &Choice<'_>, carried: &mut BTreeSet<u32>) -> Group {
+    fn round_in_new_flow(&self, today: Group, earlier: Option<&Earlier>, choice: &Choice<'_>, request: Request) -> Round {
+        let (flow, carried) = self.carry_over(today, earlier, choice);
+        let draft = Draft::new(new_flow_id(self.root, request), Source::TodaysEdges, flow, choice.action());
+        let (mut past, _) = self.past_flow(&draft);
+        let Some(earlier) = earlier else {
+            return Round { gone: self.value_gone_for_new_step(choice), draft, past: Some(past), carried };
+        };
+
+        let (mut before, gone_before) = self.past_flow(&earlier.draft(choice));
+        let gone = if earlier.source == Source::Ledger {
+            // A kept flow has all its parts, and its steps have their values.
+            let steps = 0..earlier.flow.members.len() as u32;
+            before.parts = steps.filter_map(|step| Some((step, Group::clone(self.ledger.parts_of(earlier.id, step)?)))).collect();
+            None
+        } else {
+            // A step that has left the flow does not run, so it lacks nothing.
+            gone_before.into_iter().find(|value| choice.has(value.job)).or_else(|| self.value_gone_for_new_step(choice))
+        };
+        hand_on(before, &mut past, &draft);
+        Round { draft, past: Some(past), gone, carried }
+    }
+
+    /// Gives today's flow the results and values of the steps that are kept, and returns their numbers with it.
+    fn carry_over(&self, mut today: Group, earlier: Option<&Earlier>, choice: &Choice<'_>) -> (Group, BTreeSet<u32>) {
+        let mut carried = BTreeSet::new();
         if let Some(earlier) = earlier {
             today.parameters = earlier.flow.parameters.clone();
         }
@@ -190,39 +205,39 @@ impl Planner<'_> {
                 carried.insert(number);
             }
         }
-        // A time that was skipped has had no attempt, and may share its row with other times.
-        if matches!(self.origin(), Origin::Schedule) && self.family.runs.iter().all(|run| run.flow.is_none() && run.worker_id.is_none()) {
-            Arc::make_mut(&mut today.members[0]).last.take_if(|last| last.started_at.is_none());
+        // The new run of the root names the old one in `retry_of`. A time that was skipped together with others has no run of its own.
+        if self.counted_run(self.root.job_id).is_some_and(is_split_time) {
+            Arc::make_mut(&mut today.members[0]).last = None;
         }
-        today
-    }
-
-    /// Moves the parts and values of the earlier flow to the numbers that their steps have in a new one.
-    fn renumbered(&self, draft: &Draft, earlier: Option<PastFlow>) -> PastFlow {
-        let (mut past, _) = self.past_flow(draft);
-        let Some(mut earlier) = earlier else { return past };
-        for (before, old_number) in earlier.steps.members.iter().zip(0..) {
-            let Some(step) = draft.steps().find(|step| step.job() == before.job) else { continue };
-            if let Some(parameters) = earlier.parameters.remove(&old_number) {
-                past.parameters.insert(step.number, parameters);
-            }
-            if step.is_selected()
-                && let Some(parts) = earlier.parts.remove(&old_number)
-            {
-                past.parts.insert(step.number, parts);
-            }
-        }
-        past
+        (today, carried)
     }
 
     /// A step that the history does not know follows one that is kept. That may have written a value for it, which no row shows.
-    fn value_gone_for_new_step(&self, draft: &Draft, choice: &Choice<'_>) -> Option<GoneValue> {
-        let has_values = self.root.flow_id.is_some_and(|flow| self.ledger.group(flow).is_some());
-        if draft.source != Source::TodaysEdges || has_values || choice.kept().next().is_none() {
-            return None;
-        }
+    fn value_gone_for_new_step(&self, choice: &Choice<'_>) -> Option<GoneValue> {
+        choice.kept().next()?;
         let mut new_steps = choice.expected().map(|step| step.member.job).filter(|job| self.counted_run(*job).is_none());
         new_steps.find_map(|job| Some(GoneValue { job, parameter: self.declared(job).into_keys().next()? }))
+    }
+}
+
+impl Earlier {
+    fn draft(&self, choice: &Choice<'_>) -> Draft {
+        Draft::new(self.id, self.source, self.flow.clone(), choice.action())
+    }
+}
+
+/// Moves the parts and values of the earlier flow to the numbers that their steps have in the new one.
+fn hand_on(mut before: PastFlow, past: &mut PastFlow, draft: &Draft) {
+    for (member, old_number) in before.steps.members.iter().zip(0..) {
+        let Some(step) = draft.steps().find(|step| step.job() == member.job) else { continue };
+        if let Some(parameters) = before.parameters.remove(&old_number) {
+            past.parameters.insert(step.number, parameters);
+        }
+        if step.is_selected()
+            && let Some(parts) = before.parts.remove(&old_number)
+        {
+            past.parts.insert(step.number, parts);
+        }
     }
 }
 

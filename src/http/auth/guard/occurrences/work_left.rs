@@ -28,6 +28,10 @@ impl OccurrenceGuard<'_> {
         let mut plans = engine.plan_repairs(job.id, &asked, from, &requester).await?;
         for plan in &plans {
             self.for_flows().need_on_all(&plan.selected, Permit::Operate, SELECTED)?;
+            // A repair can change a result without running a step.
+            if plan.selected.is_empty() && !matches!(plan.shown.state, RepairState::Done | RepairState::Open) {
+                self.need_on_job(job.id, Permit::Operate)?;
+            }
         }
         let is_stopped = plans.iter().any(|plan| matches!(plan.shown.state, RepairState::InDoubt | RepairState::Refused));
         if !asked.dry_run && (asked.all || !is_stopped) {
