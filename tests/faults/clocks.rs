@@ -284,3 +284,45 @@ fn after_all_clocks_were_ahead_old_jobs_say_why_they_wait_until_an_admin_lifts_t
     assert!(api.get("/audit").text.contains("forgive_clock"));
     assert_eq!(forgive(&["--yes"]), (Some(0), "No job waits because of a clock.\n".to_owned()));
 }
+
+/// PROTOCOL H5. Its row comes after the counts of the wrong clock were dropped, like that of a run that its worker gives back late.
+#[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
+fn a_run_of_the_wrong_clock_that_ends_after_the_forgiveness_is_not_counted() {
+    let mut cluster = Cluster::prepare(Options { workers: 1, ..Options::default() });
+    let nodes = cluster.controllers.values_mut().chain(cluster.workers.values_mut());
+    let clocks: Vec<Clock> = nodes.map(Clock::give).collect();
+    cluster.start_all();
+    cluster.wait_ready();
+    let (api, witness) = (cluster.api(), &cluster.witness);
+    let folder = tempfile::tempdir().expect("a folder");
+    let release = folder.path().join("release");
+    let in_an_hour_s = now_ms() / 1_000 + HOUR_S;
+    let is_ahead = format!(r#"test "$(date -d "$CHRONO_FLOW_SCHEDULED_AT" +%s)" -gt {in_an_hour_s}"#);
+    let command = witness.command(&format!("while {is_ahead} && ! test -e '{}'; do sleep 0.1; done", release.display()));
+    let job = api.put(json!({"name": "held", "schedule": "* * * * * *", "catch_up": "none", "overlap": "skip", "command": command}));
+    witness.wait_starts(&job, 1);
+
+    clocks.iter().for_each(|clock| clock.set(24 * HOUR_S));
+    let ahead = eventually("the job fires by the wrong time", || {
+        witness.starts_of(&job).into_iter().find(|line| line.at_ms > in_an_hour_s * 1_000)
+    });
+    clocks.iter().for_each(|clock| clock.set(0));
+    let total =
+        |from_ms: i64, to_ms: i64| api.get(&format!("/fates?from={}&to={}", instant(from_ms), instant(to_ms))).expect(200)["total"].clone();
+    let total_ahead = || total(ahead.at_ms - 600_000, ahead.at_ms + 600_000);
+    eventually("the skipped runs count", || (total_ahead()["skipped"] != 0).then_some(()));
+    eventually("/readyz warns", || api.get("/readyz").text.contains("The clock was ahead").then_some(()));
+    let mut client = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
+    client.args(["--server", &format!("http://{}", cluster.http_address(cluster.wait_leader())), "cluster", "forgive-clock", "--yes"]);
+    assert!(client.stdin(Stdio::null()).output().expect("the client starts").status.success());
+    eventually("the skipped runs no longer count", || (total_ahead()["skipped"] == 0).then_some(()));
+
+    // `overlap` starts no other run before the held one has ended, and rows are written in the order of their ends.
+    let succeeded_today = || total(now_ms() - 1_200_000, now_ms() + 600_000)["succeeded"].as_i64();
+    let before = succeeded_today();
+    std::fs::write(&release, "").expect("a file");
+    assert_eq!(api.wait_ended(&ahead.run).state, "succeeded");
+    eventually("a later run counts", || (succeeded_today() > before).then_some(()));
+    assert_eq!(total_ahead()["succeeded"], 0, "{}", total_ahead());
+}

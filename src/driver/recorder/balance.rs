@@ -52,7 +52,7 @@ pub async fn with_fires(inner: &EngineState, record: RunRecord) -> RunRecord {
     }
     let is_one = run.skipped_from.is_none_or(|from| step_of(from) == step_of(run.scheduled_at));
     let job = if is_one { None } else { version(inner, &ledger, run).await };
-    let fires = due::stood_for(run, job.and_then(|job| JobFires::of(&job).ok()).as_ref());
+    let fires = due::counted_for(&ledger, run, job.and_then(|job| JobFires::of(&job).ok()).as_ref());
     RunRecord { fires, due_as: earlier_name(inner, &ledger, run).await, ..record }
 }
 

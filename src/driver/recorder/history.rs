@@ -145,7 +145,8 @@ impl Written {
         self.commit(inner, batch, to).await
     }
 
-    /// Drops the counts of the time that is decided again. The database has all rows of the earlier round, and none of the new one.
+    /// Drops the counts of the time that is decided again. The database has no row of the new round yet. The runs of
+    /// the earlier round that end later add no counts (`due::counted_for`).
     async fn count_anew(&mut self, inner: &EngineState, ledger: &Ledger, forgiven: &Forgiven) -> anyhow::Result<()> {
         let has_changes = ledger.changes().next().is_none_or(|(index, _)| index > forgiven.index);
         anyhow::ensure!(has_changes, "the changes of jobs are not recorded yet");

@@ -54,6 +54,6 @@ fn row(ledger: &Ledger, index: u64, run: &Run) -> RunRecord {
         run.output_missing.get_or_insert_with(|| "the controllers were lost before they had fetched it".into());
     }
     let job_fires = ledger.job(run.job_id).and_then(|job| JobFires::of(&job).ok());
-    let fires = if ledger.is_of_schedule(&run) { due::stood_for(&run, job_fires.as_ref()) } else { Vec::new() };
+    let fires = if ledger.is_of_schedule(&run) { due::counted_for(ledger, &run, job_fires.as_ref()) } else { Vec::new() };
     RunRecord { fires, ..RunRecord::new(index, run) }
 }

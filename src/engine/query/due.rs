@@ -163,6 +163,16 @@ fn by_step(fires: &JobFires, from: UnixMs, to: UnixMs) -> Vec<(i32, u64)> {
     counts
 }
 
+/// Like [`stood_for`], without the counts that a forgiven clock has dropped (PROTOCOL H5). A run of the wrong clock can end long after
+/// that, and its instant gets another run.
+pub fn counted_for(ledger: &Ledger, run: &Run, fires: Option<&JobFires>) -> Vec<(i32, u64)> {
+    let mut counts = stood_for(run, fires);
+    if let Some(from) = ledger.occurrences().decided_again_after(run) {
+        counts.retain(|(step, _)| *step <= step_of(from));
+    }
+    counts
+}
+
 /// How many scheduled runs a row represents, by five-minute step. `fires` belongs to the job's revision in that row, if it is known.
 pub fn stood_for(run: &Run, fires: Option<&JobFires>) -> Vec<(i32, u64)> {
     let last = step_of(run.scheduled_at);

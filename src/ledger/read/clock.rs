@@ -2,7 +2,19 @@
 
 use crate::open_run::OpenRun;
 use crate::state::{Forgiven, Ledger};
-use chrono_flow_model::{JobId, UnixMs};
+use chrono_flow_model::{JobId, Run, UnixMs};
+
+use super::occurrences::Occurrences;
+
+impl Occurrences<'_> {
+    /// For the run of a fire that a wrong clock has decided: the instant after which all fires are decided again.
+    pub fn decided_again_after(self, run: &Run) -> Option<UnixMs> {
+        let from = self.ledger.forgiven.as_ref()?.from;
+        let ids = self.ledger.ids();
+        let mut earlier_rounds = ids.rounds().skip(1);
+        if run.scheduled_at > from && earlier_rounds.any(|round| ids.is_of_round(round, run)) { Some(from) } else { None }
+    }
+}
 
 impl Ledger {
     pub fn forgiven(&self) -> Option<&Forgiven> {

@@ -41,6 +41,15 @@ impl<'a> Ids<'a> {
         self.rounds().any(|round| flow_id(due, self.id_in_round(round, flow.job(), due, 1)) == id)
     }
 
+    /// Whether a run is an attempt of a fire that was decided in this round.
+    pub(crate) fn is_of_round(self, round: u32, run: &Run) -> bool {
+        let mut id = self.id_in_round(round, run.job_id, run.scheduled_at, run.attempt.clamp(1, 2));
+        for attempt in 3..=run.attempt.min(ATTEMPTS_MAX) {
+            id = retry_id(run.scheduled_at, id, attempt);
+        }
+        id == run.id
+    }
+
     /// The id of the attempt after this run.
     pub(crate) fn of_retry(self, run: &OpenRun, attempt: u32) -> RunId {
         let is_first_of_fire = !run.is_by_hand && run.retry_of.is_none() && !self.ledger.is_released(run.id);
@@ -84,10 +93,7 @@ impl Ledger {
             | Trigger::Hook
             | Trigger::Repeat
             | Trigger::MarkDone => false,
-            Trigger::Retry => self.ids().rounds().any(|round| {
-                let second = self.ids().id_in_round(round, run.job_id, run.scheduled_at, 2);
-                (3..=run.attempt.min(ATTEMPTS_MAX)).fold(second, |id, attempt| retry_id(run.scheduled_at, id, attempt)) == run.id
-            }),
+            Trigger::Retry => run.attempt > 1 && self.ids().rounds().any(|round| self.ids().is_of_round(round, run)),
         }
     }
 }
