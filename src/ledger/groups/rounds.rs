@@ -42,7 +42,8 @@ impl FlowState {
     }
 
     /// Whether a command of the current round was tried.
-    pub(crate) fn has_run(&self, flow: RunId) -> bool {
+    #[doc(hidden)]
+    pub fn has_run(&self, flow: RunId) -> bool {
         self.round(flow).is_some_and(|round| round.has_run)
     }
 

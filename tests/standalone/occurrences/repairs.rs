@@ -143,6 +143,9 @@ fn a_repeat_that_never_starts_replaces_nothing() {
     site.ends("sync", due, "done");
     assert_eq!(site.started("sync"), [due, newer]);
     site.hears("ops", &[]);
+    let metrics = site.admin.0.get("/metrics").text;
+    let counted = Vec::from_iter(metrics.lines().filter(|line| line.starts_with("chrono_flow_flows_total") && !line.ends_with(" 0")));
+    assert_eq!(counted, [""; 0]);
 }
 
 #[test]

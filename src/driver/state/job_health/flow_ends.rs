@@ -6,7 +6,7 @@
 use foldhash::HashMap;
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::{Membership, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Membership, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 
 /// The first turn in each open round that did not begin at its due time, by flow and round. The ledger does not keep these times.
 ///
@@ -35,6 +35,8 @@ pub(super) struct LastSteps<'a>(HashMap<RunId, LastStep<'a>>);
 struct LastStep<'a> {
     place: &'a Membership,
     finished_at: UnixMs,
+    /// A step of its flow that has ended in this update has tried its command.
+    has_run: bool,
 }
 
 pub(super) struct EndedFlow {
@@ -50,7 +52,8 @@ impl<'a> LastSteps<'a> {
         if !run.is_part()
             && let Some(finished_at) = run.finished_at
         {
-            self.0.insert(place.id, LastStep { place, finished_at });
+            let has_run = Verdict::of_run(run).result.has_run() || self.0.get(&place.id).is_some_and(|earlier| earlier.has_run);
+            self.0.insert(place.id, LastStep { place, finished_at, has_run });
         }
     }
 
@@ -62,17 +65,21 @@ impl<'a> LastSteps<'a> {
 
 impl LastStep<'_> {
     fn ended_flow(self, before: &Ledger, after: &Ledger, starts: &RoundStarts) -> Option<EndedFlow> {
-        let LastStep { place, finished_at } = self;
+        let LastStep { place, finished_at, has_run } = self;
         let old = before.group(place.id);
         // This round was counted when it ended, and the step is only a late outcome (PROTOCOL F3).
         if old.is_some_and(|old| old.ended_at.is_some() && old.resumes >= place.resumes) {
             return None;
         }
+        // A repair that never started replaces no result (PROTOCOL K1).
+        let had_run = old.is_some_and(|old| old.resumes == place.resumes) && before.flows().has_run(place.id);
+        if place.resumes > 0 && !has_run && !had_run {
+            return None;
+        }
         let (flow, state) = match after.group(place.id) {
             Some(open) if open.ended_at.is_none() => return None,
             Some(kept) => (kept, kept.state()),
-            // The ledger forgets a flow that has succeeded. It also forgets a repair from the history that never started (`flow_ended`).
-            // This arm does not tell them apart, and counts both as a success.
+            // The ledger forgets a flow that has succeeded.
             None => (old?, RunState::Succeeded),
         };
 
