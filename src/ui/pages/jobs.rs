@@ -10,7 +10,7 @@ use crate::widgets::{button, icon, mark, name, number, plural, prose, query_valu
 use chrono_flow_api::views::jobs::folders::PolicyInfo;
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::order::{JobOrder, SortBy, name_key};
-use chrono_flow_model::{Deadline, FolderInfo, Job, Occurrence, Run, UnixMs};
+use chrono_flow_model::{Deadline, FolderInfo, Job, Occurrence, OccurrenceResult, Run, UnixMs};
 
 use super::job::{in_short, schedule};
 use super::occurrences;
@@ -330,6 +330,13 @@ fn recent(all: &[Occurrence], clock: &Clock) -> Markup {
 }
 
 fn last_result(row: &JobRow, clock: &Clock) -> Markup {
+    // A manual run meets no deadline, so its success must not stand beside a missed one.
+    if let Some(deadline) = &row.overdue
+        && !row.is_paused
+        && row.occurrence.as_ref().is_some_and(|it| it.result == OccurrenceResult::Done)
+    {
+        return deadlines::state(deadline);
+    }
     let open = row.last.as_ref().filter(|run| !run.state.is_final());
     html! {
         @if row.is_paused { (mark("paused", "Paused")) " " }

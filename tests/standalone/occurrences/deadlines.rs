@@ -197,3 +197,21 @@ fn a_mark_of_idle_work_ends_the_alarm() {
     }
     assert!(site.started("f/report").is_empty());
 }
+
+#[test]
+fn the_pages_do_not_call_an_overdue_job_done() {
+    let site = Site::new("{name: report, notify: {to: [ops]}}");
+    site.set("report", "fail");
+    site.fire_to("report", "failed");
+    set_soon(&site, &site.path("report"), "report");
+    reaches(&site, "report", "overdue");
+    site.clear("report", "fail");
+    site.run_to("report", "done");
+
+    let page = site.admin.0.get(&format!("/ui{}", site.path("report"))).text;
+    let headline = page.split_once(r#"data-live="state""#).unwrap().1.split_once("actions").unwrap().0;
+    assert!(headline.contains("Overdue") && !headline.contains("Done"), "{headline}");
+    let list = site.admin.0.get("/ui/jobs").text;
+    let cell = list.rsplit_once("Overdue").unwrap().1.split_once("</td>").unwrap().0;
+    assert!(!cell.contains("Done"), "{cell}");
+}

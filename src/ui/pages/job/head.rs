@@ -20,7 +20,8 @@ use chrono_flow_model::jobs::folder::{folders_of, split};
 use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::time::SECOND_MS;
 use chrono_flow_model::{
-    Action, Backfill, Container, Deadline, Event, Job, JobSpec, Occurrence, PausedBy, Pull, Rule, Run, RunState, UnixMs, form,
+    Action, Backfill, Container, Deadline, DeadlineState, Event, Job, JobSpec, Occurrence, OccurrenceResult, PausedBy, Pull, Rule, Run,
+    RunState, UnixMs, form,
 };
 
 use super::actions::actions;
@@ -74,6 +75,12 @@ impl JobPage<'_> {
         is_root(&self.ties.flow, self.job)
     }
 
+    /// A manual run meets no deadline, so its success must not stand for the job.
+    fn overdue_despite_success(&self) -> Option<&Deadline> {
+        self.occurrence.as_ref().filter(|it| it.result == OccurrenceResult::Done)?;
+        self.deadlines.iter().find(|it| it.state == DeadlineState::Overdue)
+    }
+
     fn timing(&self, clock: &Clock) -> Markup {
         let otherwise = if self.timers.is_some() { "By timers, by hooks, or by hand" } else { "Only when somebody starts it" };
         prose(schedule(&self.job.spec, self.in_words.as_deref(), clock).as_deref().unwrap_or(otherwise))
@@ -108,7 +115,8 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                         (mark("running", &format!("Running for {}", span(clock.now().since(run.started_at.unwrap_or(run.scheduled_at))))))
                     }
                     last => {
-                        @if let Some(it) = &page.occurrence { (occurrences::result(it.verdict())) " " (occurrences::day(it, clock)) }
+                        @if let Some(deadline) = page.overdue_despite_success() { (deadlines::state(deadline)) }
+                        @else if let Some(it) = &page.occurrence { (occurrences::result(it.verdict())) " " (occurrences::day(it, clock)) }
                         @else if let Some(run) = last { (state(run.state)) }
                     }
                 }
