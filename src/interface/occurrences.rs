@@ -27,6 +27,8 @@ pub trait OccurrencesApi: Send + Sync + 'static {
     async fn families_at(&self, times: &[(JobId, UnixMs)]) -> Result<Vec<Family>, EngineError>;
     /// The root and the due time of each flow that the ledger remembers without success, newest first. A repair may have done its work.
     async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)>;
+    /// The recent due times of roots and plain jobs that are not done, although their job has succeeded since. Newest first.
+    async fn passed_undone_times(&self) -> Vec<(JobId, UnixMs)>;
     /// The health of this job, or of all, if they are in trouble. It needs no database.
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)>;
     /// Plans `repair` for each occurrence that it selects, the oldest first. `from` is the step that it names. It changes nothing.

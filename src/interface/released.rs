@@ -273,6 +273,9 @@ released_trait! {
         async fn families_at(&self, _: &[(JobId, UnixMs)]) -> Outcome<Vec<Family>> {
             Ok(Vec::new())
         }
+        async fn passed_undone_times(&self) -> Vec<(JobId, UnixMs)> {
+            Vec::new()
+        }
         async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
             Vec::new()
         }

@@ -73,6 +73,7 @@ impl Command {
                 | OccurrenceCommand::Gaps { .. },
             ) => OCCURRENCES,
             Command::Occurrence(OccurrenceCommand::QueueRepair(_)) => level::QUEUED_REPAIRS,
+            Command::Occurrence(OccurrenceCommand::Displaced { .. }) => level::DISPLACED_FIRES,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => level::MESSAGES,
             Command::Tell(
                 NotificationUpdate::Runs { .. }

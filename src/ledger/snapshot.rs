@@ -22,7 +22,9 @@ use super::inherited::{AdoptedRuns, LostTimers};
 use super::maps::{FolderCounts, densely, read_map};
 use super::messages::{ClusterAlarms, Details, Outbox};
 use super::occurrences::deadline::Watches;
-use super::occurrences::{Alarms, BackfillFailures, Digests, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips, Troubles};
+use super::occurrences::{
+    Alarms, BackfillFailures, Digests, DisplacedFires, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips, Troubles, UndoneTimes,
+};
 use super::open_run::{Assignment, OpenRun, Waiting};
 use super::packed::PackedJob;
 use super::repair_queue::{OpenRepair, RepairQueue};
@@ -154,6 +156,8 @@ struct ImageOfLevel7 {
 #[derive(Serialize, Deserialize)]
 struct ImageOfLevel8 {
     repairs: BTreeMap<RunId, Arc<OpenRepair>>,
+    undone_times: UndoneTimes,
+    displaced_fires: DisplacedFires,
 }
 
 impl Ledger {
@@ -195,7 +199,7 @@ impl Ledger {
             append(&mut bytes, &image_of_level_7(self));
         }
         if self.level() >= level::QUEUED_REPAIRS {
-            append(&mut bytes, &ImageOfLevel8 { repairs: self.repair_queue.image() });
+            append(&mut bytes, &image_of_level_8(self));
         }
         bytes
     }
@@ -290,6 +294,14 @@ fn image_of_level_7(ledger: &Ledger) -> ImageOfLevel7 {
     image
 }
 
+fn image_of_level_8(ledger: &Ledger) -> ImageOfLevel8 {
+    ImageOfLevel8 {
+        repairs: ledger.repair_queue.image(),
+        undone_times: ledger.undone_times.clone(),
+        displaced_fires: ledger.displaced_fires.clone(),
+    }
+}
+
 /// Reads the next part, and moves `rest` past it.
 fn take<T: DeserializeOwned>(rest: &mut &[u8]) -> Result<T, SnapshotError> {
     let (part, after) = postcard::take_from_bytes(rest).map_err(|error| SnapshotError::Malformed(error.to_string()))?;
@@ -332,8 +344,7 @@ fn decode_parts(bytes: &[u8]) -> Result<Ledger, SnapshotError> {
         restore_level_7(&mut ledger, take(&mut rest)?);
     }
     if ledger.level() >= level::QUEUED_REPAIRS {
-        let image: ImageOfLevel8 = take(&mut rest)?;
-        ledger.repair_queue = RepairQueue::of_image(image.repairs);
+        restore_level_8(&mut ledger, take(&mut rest)?);
     }
     Ok(ledger)
 }
@@ -427,4 +438,10 @@ fn restore_level_7(ledger: &mut Ledger, image: ImageOfLevel7) {
         ledger.flows.put_round(flow, round);
     }
     ledger.timers = image.timers;
+}
+
+fn restore_level_8(ledger: &mut Ledger, image: ImageOfLevel8) {
+    ledger.repair_queue = RepairQueue::of_image(image.repairs);
+    ledger.undone_times = image.undone_times;
+    ledger.displaced_fires = image.displaced_fires;
 }

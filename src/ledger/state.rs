@@ -27,7 +27,9 @@ use super::inherited::{AdoptedRuns, LostTimers};
 use super::maps::{FolderCounts, SettingKey, Tree};
 use super::messages::{ClusterAlarms, Outbox};
 use super::occurrences::deadline::Watches;
-use super::occurrences::{Alarms, BackfillFailures, Digests, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips};
+use super::occurrences::{
+    Alarms, BackfillFailures, Digests, DisplacedFires, EndedRepairs, Healths, LeftOutSteps, Needed, OverlapSkips, UndoneTimes,
+};
 use super::open_run::{OpenRun, Waiting};
 use super::packed::PackedJob;
 use super::repair_queue::RepairQueue;
@@ -113,6 +115,8 @@ pub struct Ledger {
     pub(super) health: Healths,
     pub(super) alarms: Alarms,
     pub(super) overlap_skips: OverlapSkips,
+    pub(super) undone_times: UndoneTimes,
+    pub(super) displaced_fires: DisplacedFires,
     pub(super) left_out_steps: LeftOutSteps,
     pub(super) backfill_failures: BackfillFailures,
     pub(super) digests: Digests,

@@ -117,6 +117,10 @@ pub const MARKED_IMPORTS: u32 = 8;
 pub const AUDITED_MOVES: u32 = 8;
 /// `repair`: it follows today's edges, waits for its turn, and is dropped if other work makes it doubtful meanwhile.
 pub const QUEUED_REPAIRS: u32 = 8;
+/// The ledger keeps the due times that are not done. Beside them, a manual run with other parameters changes no health.
+pub const UNDONE_DUE_TIMES: u32 = 8;
+/// The targets of a job hear of a rare fire that gives way to a manual run, a timer or a delivery.
+pub const DISPLACED_FIRES: u32 = 8;
 
 /// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade
 /// a cluster and go back.

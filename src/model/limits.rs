@@ -118,6 +118,8 @@ pub const VALUES_BYTES_MAX: usize = 4 * 1024;
 pub const FAN_OUT_VALUES_BYTES_MAX: usize = 64 * 1024;
 /// Flows without success can be resumed for this time, as long as all of them together have at most this size.
 pub const FLOW_KEPT_MS: i64 = 7 * DAY_MS;
+/// A fire that comes at most this long after an undone one makes up for it. Only the loss of a rarer fire needs attention.
+pub const FREQUENT_GAP_MS_MAX: i64 = crate::time::HOUR_MS;
 pub const KEPT_FLOWS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Maximum number of entries in `needs` and in `locks`.
 pub const NEEDS_MAX: usize = 32;

@@ -9,10 +9,11 @@ use tokio::time::Instant;
 
 use crate::requests::notifications::put_health;
 use crate::state::shared::EngineState;
-use chrono_flow_engine::query::target_health;
+use chrono_flow_engine::query::{search, target_health};
 use chrono_flow_engine::timers::status::stall;
 use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
 use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::limits::FREQUENT_GAP_MS_MAX;
 use chrono_flow_model::notifications::health::{self, Condition, Health};
 use chrono_flow_model::{Event, JobId, On, Rule, Run, RunId, SessionId, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
@@ -68,7 +69,9 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
         let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false), is_known);
         let steps = overdue_steps(ledger, now);
         let jobs = Vec::from_iter(ledger.notifications().reminders(now).take(TOLD_MAX));
+        let fires = displaced_fires(ledger);
         let commands = [
+            (!fires.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Displaced { at: now, fires })),
             (!runs.is_empty()).then_some(Command::Tell(NotificationUpdate::Runs { at: now, runs })),
             (!steps.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Overdue { at: now, steps })),
             (!jobs.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Remind { at: now, jobs })),
@@ -80,6 +83,18 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
         inner.proposer.propose(commands).await?;
     }
     Ok(())
+}
+
+/// The fires that have given way to other work, each with whether it is rare (PROTOCOL K3).
+fn displaced_fires(ledger: &Ledger) -> Vec<(JobId, UnixMs, bool)> {
+    let mut found = Vec::new();
+    for (job, due, gave_way_at) in ledger.occurrences().displaced_fires().take(TOLD_MAX) {
+        let next = ledger.packed_job(job).and_then(|job| search::next_run(ledger, &search::as_it_fires(ledger, job), due));
+        // A fire that is staged can be replaced before its time.
+        let is_rare = next.is_none_or(|next| next.since(gave_way_at.max(due)) > FREQUENT_GAP_MS_MAX);
+        found.push((job, due, is_rare));
+    }
+    found
 }
 
 /// The steps of live flows that have passed their deadline before their turn. A step on a branch for failures has none until it runs.

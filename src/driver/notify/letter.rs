@@ -169,7 +169,7 @@ fn next_step(ledger: &Ledger, run: &Run, work: Option<&Work>) -> Option<String> 
     if work.is_some_and(Work::is_about_several) {
         return Some(format!(" {}", advice?));
     }
-    if Overlaps::concerns(run) {
+    if Overlaps::concerns(run) && !work.is_some_and(Work::is_displaced) {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
     }
     let advice = advice?;
@@ -290,6 +290,7 @@ fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
         (Some(Remark::Timers(_, timers)), ..) => Some(format!("{name}: {} not done", timers_in_words(timers.count))),
         (Some(Remark::TimersDone), ..) => Some(format!("{name}: all timers and deliveries done")),
         (Some(Remark::TimersDismissed(count)), ..) => Some(format!("{name}: {} given up", timers_in_words(*count))),
+        (Some(Remark::Displaced), ..) => Some(format!("{name}: a scheduled run gave way to another run")),
         (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
         (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Unknown => Some(format!("{name} may not be done")),

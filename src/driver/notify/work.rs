@@ -103,12 +103,17 @@ impl Work {
             Remark::TimersDismissed(_) => Some("Somebody has given up its timers and deliveries that were not done. They stay undone."),
             Remark::Backfill { times, .. } if times.is_empty() => Some("They failed before an upgrade. `job history` lists them."),
             Remark::Left(_) | Remark::Overtaken | Remark::Backfill { .. } | Remark::Deadline(_) | Remark::Timers(..) => None,
+            Remark::BesideDueTime | Remark::Displaced => None,
         }
     }
 
     /// Completes the text about the run.
     pub(super) fn text(&self, of_run: String) -> String {
-        let of_run = if self.deadline.is_some() { String::new() } else { of_run };
+        let of_run = match self.remark {
+            Some(Remark::Deadline(_)) => String::new(),
+            Some(Remark::Displaced) => "`overlap` skipped or stopped it for a manual run, a timer or a delivery.".to_owned(),
+            _ => of_run,
+        };
         let digest = self.timers.as_ref().map(digest_in_words).unwrap_or_default();
         self.without_run().map_or(digest + &of_run + &self.facts, str::to_owned) + &self.reminder
     }
@@ -116,6 +121,10 @@ impl Work {
     /// Whether its run is only an example: in a digest of timers, and in the report of a backfill that has left several times undone.
     pub(super) fn is_about_several(&self) -> bool {
         matches!(self.remark, Some(Remark::Timers(..) | Remark::Backfill { count: 2.., .. }))
+    }
+
+    pub(super) fn is_displaced(&self) -> bool {
+        self.remark == Some(Remark::Displaced)
     }
 
     pub(super) fn is_notice(&self) -> bool {
@@ -191,6 +200,8 @@ fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalCloc
     match remark {
         Some(Remark::Left(_)) if !not_done.is_empty() => format!(" Still not done, or unknown: {named}."),
         Some(Remark::Overtaken) => " A later time is done, so no recovery will follow.".into(),
+        Some(Remark::BesideDueTime) => " It was a manual run with other parameters than the schedule's, so no recovery will follow.".into(),
+        Some(Remark::Displaced) => " That work is not done. This opens no alarm, so no recovery will follow.".into(),
         Some(Remark::Backfill { count, times }) => {
             let more = if *count > times.len() as u64 { ", and more" } else { "" };
             format!(" The backfill has ended. Not done: {named}{more}.")

@@ -25,8 +25,8 @@ use super::reader::{Found, Reader, flow_of};
 /// A page ends after this many runs. Each read doubles, up to the maximum.
 const PAGE_RUNS_MAX: usize = 30_000;
 const READ_RUNS_MIN: usize = 8;
-const READ_RUNS_MAX: usize = 2_000;
-/// A search goes back through at most this many pages of idle occurrences.
+pub(super) const READ_RUNS_MAX: usize = 2_000;
+/// A search goes back through at most this many pages of occurrences that don't count, such as idle ones.
 pub(super) const IDLE_PAGES_MAX: usize = 50;
 /// Up to this many jobs of a folder are read by their own lists.
 const LISTS_MAX: usize = 64;
@@ -241,25 +241,6 @@ impl Reader<'_> {
         self.add_stored(&mut found, stored.runs);
         self.add_live(&mut found, live);
         Ok((found, live_end.max(stored.end)))
-    }
-
-    /// The newest occurrence of a job that is done as a whole and not idle, and was due after `after`. Timers don't count.
-    pub async fn newest_done(&mut self, job: JobId, after: Option<UnixMs>) -> Result<Option<Occurrence>, EngineError> {
-        self.newest_done_among(OccurrenceQuery { since: after.map(|after| after + 1), ..OccurrenceQuery::without_timers(job) }).await
-    }
-
-    pub async fn newest_done_among(&mut self, all: OccurrenceQuery) -> Result<Option<Occurrence>, EngineError> {
-        let mut query = OccurrenceQuery { results: vec![OccurrenceResult::Done], limit: 1, ..all };
-        for _ in 0..IDLE_PAGES_MAX {
-            let page = self.page(&query).await?;
-            let is_last = page.next.is_none() || page.occurrences.is_empty();
-            let found = page.occurrences.into_iter().find(|it| !it.is_partial && it.verdict().is_success());
-            if found.is_some() || is_last {
-                return Ok(found);
-            }
-            (query.after, query.limit) = (page.next, READ_RUNS_MAX.min(query.limit * 32));
-        }
-        Ok(None)
     }
 
     /// See `OccurrencesApi::recent_occurrences`.

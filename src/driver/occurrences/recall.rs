@@ -9,12 +9,14 @@ use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_interface::{EngineError, OccurrenceQuery};
 use chrono_flow_ledger::{Command, OccurrenceCommand};
-use chrono_flow_model::{Concern, JobHealth, JobId, Occurrence, Run, RunState, Verdict};
+use chrono_flow_model::occurrences::history::is_unscheduled;
+use chrono_flow_model::{Concern, JobHealth, JobId, Occurrence, OccurrenceResult, Run, RunState, Verdict};
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_store::RunFilter;
 
 use super::list::IDLE_PAGES_MAX;
 use super::reader::Reader;
+use super::successes::has_other_parameters;
 
 const POLL: Duration = Duration::from_millis(250);
 /// Maximum number of jobs in one entry.
@@ -74,11 +76,20 @@ impl Reader<'_> {
         Ok((self.healths(jobs.into_iter()).await?, failing.last().copied()))
     }
 
-    /// The jobs with missed or unknown times, or with parts that have outlived their fan-out. The database counts neither as a failure.
+    /// The jobs that may be in trouble, although the database does not count them as failing: those with missed or unknown times, with
+    /// parts that have outlived their fan-out, or with a failure that a run with other parameters may hide.
     async fn undone_without_failure(&self) -> Result<BTreeSet<JobId>, EngineError> {
         let states = Vec::from_iter(RunState::ALL.into_iter().filter(|state| state.is_failure() || *state == RunState::Skipped));
         let runs = self.inner.store.runs(&RunFilter { states, ..RunFilter::default() }, None, RUNS_MAX).await?;
-        let is_undone = |run: &&Run| run.is_stray_part() || Verdict::of_run(run).concern() == Concern::Missed;
+        let has_parameters = |job: JobId| self.ledger.packed_job(job).is_some_and(|job| job.may_have_parameters());
+        let is_undone = |run: &&Run| match Verdict::of_run(run).concern() {
+            _ if run.is_stray_part() => true,
+            Concern::Missed => true,
+            Concern::Failure => {
+                !is_unscheduled(run) && (has_parameters(run.job_id) || has_parameters(self.ledger.graph().root_of(run.job_id)))
+            }
+            Concern::Success | Concern::Idle | Concern::GaveWay | Concern::Nothing => false,
+        };
         // No success could end the trouble of a paused job.
         let now = self.inner.clock.wall();
         let is_active = |job: &JobId| self.ledger.packed_job(*job).is_some_and(|job| !self.ledger.is_paused(job, now));
@@ -107,6 +118,8 @@ impl Reader<'_> {
             // A worker may have brought the run of a timer already. It has lost its key and its flow, and counts in the digest.
             let is_stray = |it: &Occurrence| it.flow_id.is_none() && (it.is_manual || self.ledger.graph().is_step(job));
             since_done.retain(|it| !(is_stray(it) && self.ledger.earlier_ledger().has_lost_timer(job, it.due_at)));
+            // A whole success after `done` is one that `newest_done` has passed over.
+            since_done.retain(|it| it.is_partial || it.result != OccurrenceResult::Done || !has_other_parameters(&self.ledger, it));
             let health = JobHealth::after(since_done.iter().rev());
             // At level 6, a backfill ends no trouble.
             let repaired = done.filter(|_| self.ledger.health().of(job).is_some()).map(JobHealth::done_at);

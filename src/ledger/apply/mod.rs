@@ -159,6 +159,11 @@ fn raise(ledger: &mut Ledger, new_level: u32) -> Reply {
     if old_level < level::OCCURRENCES && new_level >= level::OCCURRENCES {
         health::take_over_level_6(ledger);
     }
+    if old_level < level::UNDONE_DUE_TIMES && new_level >= level::UNDONE_DUE_TIMES {
+        for (job, _) in ledger.health.clone().iter() {
+            health::inherit_due_times(ledger, job);
+        }
+    }
     Reply::Done
 }
 

@@ -34,6 +34,11 @@ pub(super) fn apply_occurrence(ledger: &mut Ledger, turn: &mut Turn, command: Oc
                 health::tell_pending_step(ledger, at, MemberId::of_step(flow, step));
             }
         }
+        OccurrenceCommand::Displaced { at, fires } => {
+            for (job, due, is_rare) in fires {
+                health::tell_displaced(ledger, at, job, due, is_rare);
+            }
+        }
         OccurrenceCommand::NewestDone(jobs) => {
             for (job, done) in jobs {
                 health::note_newest_done(ledger, turn, job, done);

@@ -64,6 +64,11 @@ pub enum OccurrenceCommand {
     },
     /// Of level 8.
     QueueRepair(Box<QueuedRepair>),
+    /// For fires that have given way to other work: job, due time, and whether the next fire is far away. Level 8.
+    Displaced {
+        at: UnixMs,
+        fires: Vec<(JobId, UnixMs, bool)>,
+    },
 }
 
 /// A repair that waits for its turn if its job is busy (PROTOCOL K8). Of level 8.

@@ -65,6 +65,10 @@ impl FlowState {
         self.wanted.insert(run);
     }
 
+    pub(crate) fn wants_flow(&self, run: RunId) -> bool {
+        self.wanted.contains(&run)
+    }
+
     /// Forgets that note, and returns whether there was one.
     pub(crate) fn take_wanted(&mut self, run: RunId) -> bool {
         self.wanted.remove(&run).is_some()

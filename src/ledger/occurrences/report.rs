@@ -52,6 +52,10 @@ pub enum Remark {
     TimersDone,
     /// Somebody has given up this many.
     TimersDismissed(u64),
+    /// A manual run with other parameters has failed while a due time was open or undone. Level 8, like the next one.
+    BesideDueTime,
+    /// A rare fire has given way to a manual run, a timer or a delivery.
+    Displaced,
 }
 
 /// Timers and deliveries that are not done. Webhooks get it as JSON.
@@ -67,7 +71,7 @@ pub struct TimerCount {
 impl Remark {
     /// Whether the message opens no alarm, so that no recovery follows.
     pub fn is_notice(&self) -> bool {
-        matches!(self, Remark::Overtaken | Remark::Backfill { .. })
+        matches!(self, Remark::Overtaken | Remark::Backfill { .. } | Remark::BesideDueTime | Remark::Displaced)
     }
 }
 

@@ -1,4 +1,5 @@
-//! The problems that have no message yet: skips that may mean a hung run, steps that may become overdue, and the failures of backfills.
+//! The problems that have no message yet: skips that may mean a hung run, fires that have given way to other work, steps that may become
+//! overdue, and the failures of backfills.
 
 use std::sync::Arc;
 
@@ -33,6 +34,52 @@ impl OverlapSkips {
         // Looks first, because a write copies a part of the map.
         self.of(job)?;
         self.0.remove(&job)
+    }
+}
+
+/// For each root, the last fire that has given way to a manual run, a timer or a delivery. A format of level 8.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct DisplacedFires(#[serde(deserialize_with = "read_map")] OrdMap<JobId, DisplacedFire>);
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub(crate) struct DisplacedFire {
+    pub report: Arc<Report>,
+    /// When it gave way.
+    pub at: UnixMs,
+    /// The due time of the open run that does the same work. The message waits for its result.
+    pub awaits: Option<UnixMs>,
+}
+
+impl DisplacedFires {
+    /// Those that wait only for the leader.
+    pub fn ready(&self) -> impl Iterator<Item = &DisplacedFire> {
+        self.0.values().filter(|fire| fire.awaits.is_none())
+    }
+
+    pub fn note(&mut self, fire: DisplacedFire) {
+        self.0.insert(fire.report.run.job_id, fire);
+    }
+
+    /// Takes the result of other work of the job.
+    pub fn note_result(&mut self, job: JobId, due: UnixMs, is_done: bool) {
+        if self.0.get(&job).is_none_or(|fire| fire.awaits != Some(due)) {
+            return;
+        }
+        if is_done {
+            self.0.remove(&job);
+        } else if let Some(fire) = self.0.get_mut(&job) {
+            fire.awaits = None;
+        }
+    }
+
+    /// Removes the fire of this due time, and returns it.
+    pub fn take(&mut self, job: JobId, due: UnixMs) -> Option<DisplacedFire> {
+        self.0.get(&job).filter(|fire| fire.report.run.scheduled_at == due)?;
+        self.0.remove(&job)
+    }
+
+    pub fn forget_job(&mut self, job: JobId) {
+        self.0.remove(&job);
     }
 }
 

@@ -6,6 +6,7 @@
 //! - Runs: their `kind`, their `ids`, their `inputs`, the `days` that they are for, and their `flows`.
 //! - `graph`: the edges between jobs. `gate`, `overlap` and `precedence`: what a run waits for.
 //! - `occurrences`: the work of jobs, with its `deadlines`. `repairs`: whether one may begin, with its `selection` of steps.
+//! - `other_work`: manual runs and timers, compared with the due times of their job.
 //! - `notifications`: rules and targets. `reminders`: the messages that are due. `stretched`: the run that a message shows for a flow.
 //! - `calendars`, `backfills` and `timers`. `clock`: the effects of a wrong one. `earlier_ledger`: the work of a lost one.
 //! - Settings: `policies`, `workers` with their `labels` and `invitations`, `rights` and `secrets`.
@@ -26,6 +27,7 @@ pub(crate) mod kind;
 pub(crate) mod labels;
 pub(crate) mod notifications;
 pub(crate) mod occurrences;
+pub(crate) mod other_work;
 pub(crate) mod overlap;
 pub(crate) mod policies;
 pub(crate) mod precedence;

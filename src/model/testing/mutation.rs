@@ -210,12 +210,16 @@ pub enum Mutation {
     UnstartedRepairReplaces,
     /// PROTOCOL K2: a success ends a trouble although a later occurrence has failed.
     AnySuccessRecovers,
+    /// PROTOCOL K2: a manual run with other parameters ends the trouble of a due time.
+    OtherParametersRecover,
     /// PROTOCOL K2: snapshots lack the health of jobs.
     SnapshotWithoutHealth,
     /// PROTOCOL K2: the ledger forgets after some minutes that a worker has vanished.
     ForgetsVanished,
     /// PROTOCOL K3: a failure is not told if its retry never starts.
     LeavesFailureToRetry,
+    /// PROTOCOL K3: nobody hears of a rare fire that gives way to a manual run.
+    GivesWayInSilence,
     /// PROTOCOL K4: a flow can be resumed although another repair has its due time.
     RepairsTwice,
     /// PROTOCOL K4: a repeat gives its steps today's defaults.

@@ -185,6 +185,10 @@ impl OccurrencesApi for TestEngine {
         Ok(Vec::new())
     }
 
+    async fn passed_undone_times(&self) -> Vec<(JobId, UnixMs)> {
+        Vec::new()
+    }
+
     async fn unfinished_flows(&self) -> Vec<(JobId, UnixMs)> {
         Vec::new()
     }

@@ -2,7 +2,7 @@
 //!
 //! `site` is their server. The topics are `alarms`, `cautions`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`,
 //! `needs`, `parameters`, `repair`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
-//! `advice` pastes the advised commands. `promises` has a random history.
+//! `advice` pastes the advised commands. `other_work` has manual runs and timers beside due times. `promises` has a random history.
 
 mod advice;
 mod alarms;
@@ -16,6 +16,7 @@ mod late;
 mod lists;
 mod marks;
 mod needs;
+mod other_work;
 mod parameters;
 mod promises;
 mod redone;

@@ -55,6 +55,10 @@ impl OccurrencesApi for EngineHandle {
         self.inner.look_aside(self.inner.shared.ledger(), reads::unfinished_flows).await
     }
 
+    async fn passed_undone_times(&self) -> Vec<(JobId, UnixMs)> {
+        self.inner.look_aside(self.inner.shared.ledger(), reads::passed_undone_times).await
+    }
+
     fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
         let ledger = self.inner.shared.current();
         match job {

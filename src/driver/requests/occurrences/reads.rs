@@ -1,4 +1,4 @@
-//! Reads the occurrences of one run, and finds the flows that still need a repair.
+//! Reads the occurrences of one run, and finds the flows and due times that still need a repair.
 
 use std::cmp::Reverse;
 
@@ -45,5 +45,11 @@ pub(super) fn unfinished_flows(ledger: &Ledger) -> Vec<(JobId, UnixMs)> {
     }
     times.sort_unstable_by_key(|(root, due)| (Reverse(*due), *root));
     times.dedup();
+    times
+}
+
+pub(super) fn passed_undone_times(ledger: &Ledger) -> Vec<(JobId, UnixMs)> {
+    let mut times = Vec::from_iter(ledger.occurrences().passed_undone_times());
+    times.sort_unstable_by_key(|(job, due)| (Reverse(*due), *job));
     times
 }

@@ -9,7 +9,7 @@ use foldhash::HashMap;
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::occurrences::history::is_repair;
 use chrono_flow_model::time::SECOND_MS;
-use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, Trigger, UnixMs};
 
 #[derive(Default)]
 pub(super) struct LastSuccesses(HashMap<JobId, LastSuccess>);
@@ -57,6 +57,7 @@ impl LastSuccesses {
             self.doubt(ledger.graph().root_of(run.job_id));
         } else if run.state == RunState::Succeeded
             && let Some(finished_at) = run.finished_at
+            && !is_beside_due_time(ledger, run, finished_at)
         {
             self.note_success(run.job_id, run.scheduled_at, finished_at);
         }
@@ -117,6 +118,12 @@ impl LastSuccesses {
             last.finished_s = seconds(done.finished_at.unwrap_or(done.due_at));
         }
     }
+}
+
+/// The success of a dry run must not hide that a due time is not done (PROTOCOL K2).
+fn is_beside_due_time(ledger: &Ledger, run: &Run, finished_at: UnixMs) -> bool {
+    let may_be_manual = matches!(run.trigger, Trigger::Manual | Trigger::Retry) && ledger.key_of(run.id).is_none();
+    may_be_manual && ledger.occurrences().is_beside_due_time(run.job_id, run.id, finished_at)
 }
 
 fn seconds(at: UnixMs) -> u32 {

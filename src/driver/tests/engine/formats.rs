@@ -201,6 +201,15 @@ fn the_format_of_flow_commands_does_not_change() {
 }
 
 #[test]
+fn the_format_of_displaced_fires_does_not_change() {
+    let commands = [Command::Occurrence(OccurrenceCommand::Displaced { at: UnixMs(4), fires: vec![(JobId(2), UnixMs(3), true)] })];
+    assert_eq!(commands[0].level(), 8);
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-8-displaced");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
 fn an_entry_that_cant_be_read_says_why() {
     assert_eq!(decode_entry(&[]), Err(EntryError::Empty));
     assert_eq!(decode_entry(&[9, 0]), Err(EntryError::Version(9)));

@@ -449,3 +449,24 @@ fn skips_behind_a_stuck_run_are_told_unless_it_was_reported_as_long_running() {
         assert_eq!(told(&world), [expected]);
     }
 }
+
+#[test]
+fn the_rise_to_level_8_keeps_the_undone_due_times_of_a_job_in_trouble() {
+    let mut world = world(7);
+    let id = world.create(JobSpec { schedule: Some("0 1 0,2 * * *".into()), ..job("a", to_ops()) }, BAD);
+    world.run_to(DAY + 70_000);
+    world.apply(vec![Command::Raise { level: 8 }]);
+    assert_eq!(world.ledger.occurrences().passed_undone_times().count(), 0, "its health still names the time");
+    world.take_over();
+    world.habits.insert(id, GOOD);
+    world.run_to(DAY + 7_270_000);
+    assert_eq!(told(&world), ["failure a", "recovery a"]);
+    assert_eq!(Vec::from_iter(world.ledger.occurrences().passed_undone_times()), [(id, DAY + 60_000)]);
+
+    // The time is shown as long as a flow is kept.
+    for (days, count) in [(6, 1), (8, 0)] {
+        world.now = DAY + days * 86_400_000 + 3_600_000;
+        world.run_to(world.now + 5_000);
+        assert_eq!(world.ledger.occurrences().passed_undone_times().filter(|(_, due)| *due == DAY + 60_000).count(), count);
+    }
+}

@@ -88,6 +88,7 @@ pub async fn find(visit: &Visit<'_>) -> Result<Attention, Problem> {
     let mut attention = Attention { has_more: shown.len() > SHOWN, ..Attention::default() };
     shown.truncate(SHOWN);
     let mut earlier = Vec::from_iter(shown.iter().flat_map(Troubled::earlier_times));
+    earlier.extend(engine.for_occurrences().passed_undone_times(EARLIER_SHOWN).await?);
     earlier.sort_by_key(|(_, due)| Reverse(*due));
     earlier.truncate(EARLIER_SHOWN);
     let times = Vec::from_iter(shown.iter().map(|it| (it.job.id, it.newest.times.last)).chain(earlier.iter().copied()));

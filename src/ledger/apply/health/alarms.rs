@@ -35,23 +35,29 @@ pub(super) fn open_alarm(ledger: &mut Ledger, at: UnixMs, event: Event, mut rule
     messages::send_report(ledger, at, event, &rule, report, ledger.health.failures(report.run.job_id));
 }
 
-/// Reports work that has failed after a later success. It opens no alarm.
-pub(super) fn tell_overtaken(ledger: &mut Ledger, work: &Work, event: Event) {
-    let Some(mut rule) = rule_for_overtaken(ledger, work, work.job(), event) else { return };
+/// Reports undone work that leaves the health of its job alone. `remark` says why.
+pub(super) fn tell_without_alarm(ledger: &mut Ledger, work: &Work, event: Event, remark: Remark) {
+    let Some(mut rule) = rule_for_notice(ledger, work, work.job(), event) else { return };
     // The step that has failed sends the same kind of message, and no alarm shows that.
     if let Some(blame) = work.blame
         && blame.flow.result == OccurrenceResult::Failed
-        && let Some(of_culprit) = rule_for_overtaken(ledger, work, blame.culprit, Event::Failure)
+        && let Some(of_culprit) = rule_for_notice(ledger, work, blame.culprit, Event::Failure)
     {
         rule.to.retain(|target| !of_culprit.to.contains(target));
     }
     if work.job() != work.root {
         rule.to.retain(|target| !hears_cause(ledger, work, target));
     }
-    messages::send_notice(ledger, work.at, event, &rule, &work.report(ledger).with(Remark::Overtaken));
+    // Somebody who looks for the cause of an alarm by test runs must not page its targets with each of them.
+    if remark == Remark::BesideDueTime
+        && let Some(alarm) = ledger.alarms.of(work.job())
+    {
+        rule.to.retain(|target| !alarm.has_heard(event, target));
+    }
+    messages::send_notice(ledger, work.at, event, &rule, &work.report(ledger).with(remark));
 }
 
-fn rule_for_overtaken(ledger: &Ledger, work: &Work, job: JobId, event: Event) -> Option<Rule> {
+fn rule_for_notice(ledger: &Ledger, work: &Work, job: JobId, event: Event) -> Option<Rule> {
     let rule = ledger.notifications().rule_for(job)?;
     // This failure stands alone, so it does not reach a higher `after_failures`. But whoever has started a repair wants to know.
     let is_too_few = event == Event::Failure && rule.after_failures != 1 && work.is_live();

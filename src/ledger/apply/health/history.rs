@@ -10,6 +10,7 @@ use crate::kind::RunOrigin;
 use crate::state::Ledger;
 use chrono_flow_model::{Event, JobHealth, JobId, Reason, UnixMs};
 
+use super::due_times::inherit_due_times;
 use super::judge::judge;
 use super::stand_ins::{failed_row, inherit_alarm};
 use super::work::{Blame, Work};
@@ -24,6 +25,7 @@ pub(crate) fn recall_troubles(ledger: &mut Ledger, jobs: Vec<(JobId, JobHealth)>
             continue;
         }
         let is_new = ledger.health.inherit(job, health.clone());
+        inherit_due_times(ledger, job);
         // After a rise, the alarms of level 6 are still there.
         if is_new && ledger.health.is_replacing_ledger() {
             guess_alarm(ledger, job, &health);

@@ -5,12 +5,14 @@
 use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::kind::RunOrigin;
+use crate::occurrences::Remark;
 use crate::state::Ledger;
 use chrono_flow_model::{Cause, Concern, Event, JobId, Reason, UnixMs, Verdict, level};
 
-use super::alarms::{tell_overtaken, tell_problem};
+use super::alarms::{tell_problem, tell_without_alarm};
 use super::deadlines::note_for_deadline;
 use super::digests::judge_timer;
+use super::due_times::{note_displaced, note_due_time, note_for_displaced};
 use super::recovery::tell_success;
 use super::work::Work;
 
@@ -23,10 +25,16 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     match &work.key {
         // No other work makes up for a timer, so these are counted apart.
         Some(key) => judge_timer(ledger, work, key.clone()),
-        None => {
+        None if is_beside_due_time(ledger, work) => tell_beside_due_time(ledger, work),
+        None if is_result_of_due_time(work) => {
             note_for_needs_and_deadline(ledger, turn, work);
             change_health(ledger, work);
+            note_due_time(ledger, work, concern_of(work));
         }
+        None => change_health(ledger, work),
+    }
+    if job == work.root {
+        note_for_displaced(ledger, work);
     }
     // This may have been the last open work that is older than that success.
     if ledger.health.remembers_success(job) {
@@ -34,13 +42,32 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     }
 }
 
+/// The night's billing has failed, and somebody tries it with `DRY_RUN=true`. That says nothing about the night.
+fn is_beside_due_time(ledger: &Ledger, work: &Work) -> bool {
+    if work.origin != RunOrigin::Manual {
+        return false;
+    }
+    let flow_or_run = work.step.map(|step| step.group.flow).or(work.source);
+    flow_or_run.is_some_and(|manual| ledger.occurrences().is_beside_due_time(work.job(), manual, work.at))
+}
+
+/// Such work leaves the health alone, but its failure must not pass in silence.
+fn tell_beside_due_time(ledger: &mut Ledger, work: &Work) {
+    match work.verdict.concern() {
+        Concern::Failure => tell_without_alarm(ledger, work, Event::Failure, Remark::BesideDueTime),
+        Concern::Missed => tell_without_alarm(ledger, work, Event::Missed, Remark::BesideDueTime),
+        Concern::Success | Concern::Idle | Concern::GaveWay | Concern::Nothing => {}
+    }
+}
+
+fn is_result_of_due_time(work: &Work) -> bool {
+    // A backfill that could not start leaves the earlier result of its time.
+    let is_unstarted_backfill = work.backfill().is_some() && work.job() == work.root && !work.verdict.result.has_run();
+    work.origin.is_for_due_time() && !is_unstarted_backfill
+}
+
 fn note_for_needs_and_deadline(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     let job = work.job();
-    // A backfill that could not start leaves the earlier result of its time.
-    let is_unstarted_backfill = work.backfill().is_some() && job == work.root && !work.verdict.result.has_run();
-    if !work.origin.is_for_due_time() || is_unstarted_backfill {
-        return;
-    }
     if ledger.is_needed(job) {
         ledger.needed.note(job, work.times(), work.run.id, work.verdict);
         turn.touch(Effect::Waiting(job));
@@ -130,7 +157,7 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
     let job = work.job();
     // Monday's run fails after Tuesday's has succeeded. The job works, so one message is enough.
     if work.is_overtaken || ledger.health.is_overtaken(job, work.due()) {
-        return tell_overtaken(ledger, work, event);
+        return tell_without_alarm(ledger, work, event, Remark::Overtaken);
     }
     let may_be_overtaken = may_have_unseen_success(ledger, work);
     // Live work gets its first result here. The time of a repair or a backfill may be counted already.
@@ -171,6 +198,8 @@ fn give_way(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) {
         RunOrigin::Fire | RunOrigin::Manual | RunOrigin::Timer => {
             if count_skip(ledger, work, oldest_open) {
                 fail(ledger, work, Event::Missed);
+            } else {
+                note_displaced(ledger, work);
             }
         }
     }
@@ -227,6 +256,8 @@ pub(crate) fn forget_job(ledger: &mut Ledger, job: JobId) {
     ledger.health.forget(job);
     ledger.alarms.end(job);
     ledger.overlap_skips.end(job);
+    ledger.undone_times.forget_job(job);
+    ledger.displaced_fires.forget_job(job);
     ledger.left_out_steps.forget_job(job);
     ledger.digests.end(job);
     ledger.watches.forget_job(job);

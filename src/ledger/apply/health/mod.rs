@@ -8,6 +8,7 @@
 //!
 //! Beside that path:
 //! - `clock` has the messages that only the time causes. `deadlines` judges `finish_by`, for the jobs that `watches` finds.
+//! - `due_times` notes those that are not done, and tells of fires that give way to other work.
 //! - `rise` takes over the troubles of level 6, and `history` those of a lost ledger. Both make `stand_ins` for what is not known.
 //! - `below_7` replaces all of this in a cluster of a lower level.
 
@@ -16,6 +17,7 @@ mod below_7;
 mod clock;
 mod deadlines;
 mod digests;
+mod due_times;
 mod ends;
 mod history;
 mod judge;
@@ -30,6 +32,7 @@ pub(super) use alarms::{report_backfill, tell_cut_off};
 pub(super) use clock::{tell_due_messages, tell_pending_step, tell_slow};
 pub(super) use deadlines::update_deadline;
 pub(super) use digests::{dismiss_timers, recall_timers};
+pub(super) use due_times::{inherit_due_times, tell_displaced};
 pub(super) use ends::{fire_dropped, fire_skipped, forget_successes, judge_ends, late_success, row_corrected, run_ended};
 pub(super) use history::{judge_lost_work, note_newest_done, recall_troubles};
 pub(super) use judge::forget_job;

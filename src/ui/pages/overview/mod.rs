@@ -201,7 +201,7 @@ fn trouble(page: &Overview, clock: &Clock) -> Markup {
             } @else if page.has_own_trouble() || page.failed_flows.is_some() || page.jobs_with_work_left() > 0 {
                 p.muted { "No job is known to fail, but the other problems on this page need attention." }
             } @else {
-                p.muted { "All is well. Older days that are not done, such as those of a backfill, are on the page of their job." }
+                p.muted { "All is well. Days that were left undone more than a week ago are on the page of their job." }
             }
             @if !page.earlier.is_empty() {
                 h2 { "Earlier work that is still not done" @if page.earlier.len() == EARLIER_SHOWN { " " span { "the newest " (EARLIER_SHOWN) } } }

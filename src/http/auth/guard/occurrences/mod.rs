@@ -48,6 +48,11 @@ impl OccurrenceGuard<'_> {
         Ok(self.engine.get()?.unfinished_flows().await.into_iter().filter(|(root, _)| self.sees(*root)).collect())
     }
 
+    /// The newest `count` that the caller may see.
+    pub async fn passed_undone_times(&self, count: usize) -> Outcome<Vec<(JobId, UnixMs)>> {
+        Ok(self.engine.get()?.passed_undone_times().await.into_iter().filter(|(job, _)| self.sees(*job)).take(count).collect())
+    }
+
     pub fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
         let mut jobs = self.engine.read(|engine| engine.jobs_in_trouble(job));
         jobs.retain(|(job, _)| self.sees(*job));
