@@ -7,13 +7,13 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
-use chrono_flow_client::cli::JOB_HELP;
 pub use chrono_flow_client::cli::{
     AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, Check, ClientOptions,
     ClusterCommand, FlowCommand, FolderCommand, Format, HookCommand, HookSet, ImportCommand, ImportFrom, JobBackfill, JobCommand,
     JobFields, JobHistory, JobList, JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays,
     SecretCommand, ServiceCommand, Shell, StreamName, TOKEN_VARIABLE, TargetCommand, TimerCommand, TokenCommand, WorkerCommand,
 };
+use chrono_flow_client::cli::{JOB_HELP, Repair};
 
 pub use super::restore::Restore;
 
@@ -35,6 +35,9 @@ pub enum ClientCommand {
     /// Create, change, run and inspect jobs.
     #[command(subcommand, after_help = EXIT_CODES)]
     Job(JobCommand),
+    /// Run what is not done, for its own due time. Shows the plan first, and asks.
+    #[command(after_help = EXIT_CODES)]
+    Repair(Repair),
     /// Create and update jobs, folder settings and so on from files. Shows the changes first, and asks.
     Apply(Apply),
     /// Find errors and likely mistakes in the files of `apply`. Needs no server. Exit code 1 for errors.

@@ -16,6 +16,7 @@ Examples:
   chrono-flow job create backup --schedule '30 2 * * *' --command 'tar czf /tmp/etc.tgz /etc'
   chrono-flow job run backup --wait    Run the job now, and show its output
   chrono-flow run list --since 12h     List the runs of the last 12 hours
+  chrono-flow repair backup            Run what is not done of its newest due time
 
 {all-args}";
 

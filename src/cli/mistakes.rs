@@ -11,6 +11,8 @@ use super::commands::Cli;
 
 /// The nouns whose verbs people type alone. If two have the same verb, the first one is suggested.
 const NOUNS: [&str; 4] = ["job", "run", "worker", "cluster"];
+/// The verbs that people guess for a repair.
+const REPAIR_VERBS: [&str; 3] = ["repair", "retry", "rerun"];
 /// The client options that have a value.
 const OPTIONS: [&str; 5] = ["--server", "--ca-file", "--token-file", "--output", "-o"];
 
@@ -21,7 +23,9 @@ pub fn mistake(args: impl IntoIterator<Item = OsString>) -> Option<String> {
     let program = Cli::command();
     let (typed, tip) = match without_options(&args) {
         [word, rest @ ..] if !is_known(&program, word) => (*word, at_the_top(&program, word, rest)?),
-        [noun @ ("job" | "run"), rest @ ..] => match without_options(rest) {
+        [noun @ ("job" | "run" | "flow"), rest @ ..] => match without_options(rest) {
+            [word, rest @ ..] if REPAIR_VERBS.contains(word) => (*word, repair(rest)),
+            _ if *noun == "flow" => return None,
             [word, rest @ ..] if !is_known(program.find_subcommand(noun)?, word) => (*word, after_noun(&program, noun, word, rest)?),
             _ => return None,
         },
@@ -59,8 +63,19 @@ fn at_the_top(program: &Command, word: &str, rest: &[&str]) -> Option<String> {
     match word {
         "server" | "serve" | "start" | "standalone" => Some("to start a server, run `chrono-flow` without a command".to_owned()),
         "controller" => Some(meant("--role controller", rest)),
+        _ if REPAIR_VERBS.contains(&word) => Some(repair(rest)),
         "history" => Some(meant("run list", rest)),
         _ => of_another_noun(program, &NOUNS, word, rest),
+    }
+}
+
+/// A repair needs a job, but people also type the id of a run.
+fn repair(rest: &[&str]) -> String {
+    let is_run = |word: &str| word.len() >= 8 && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    match rest {
+        [] => meant("repair JOB", rest),
+        [first, ..] if is_run(first) => meant("repair JOB --run", rest),
+        _ => meant("repair", rest),
     }
 }
 

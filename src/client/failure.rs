@@ -69,6 +69,11 @@ impl Failure {
         matches!(self, Failure::Refused(problem) if problem.is(code))
     }
 
+    /// Whether the server has named this field of the request as the cause.
+    pub fn is_about(&self, field: &str) -> bool {
+        matches!(self, Failure::Refused(problem) if problem.place.as_deref() == Some(field))
+    }
+
     /// For a route or a parameter that older servers lack.
     pub fn or_server_is_older(self) -> Failure {
         if self.is(ErrorCode::NoSuchPath) || self.is(ErrorCode::UnknownParameter) {
@@ -110,6 +115,8 @@ pub struct Problem {
     pub for_folder: Option<String>,
     /// The jobs that name the object which was not deleted.
     pub named_by: Vec<String>,
+    /// The plans of a repair that a doubt has stopped.
+    pub occurrences: Vec<Value>,
 }
 
 /// The position of an error in a text.
@@ -133,6 +140,7 @@ impl Problem {
     /// Parses an error response. `sent` is the body of the request, which contains the wrong field.
     pub fn read(status: u16, body: &str, sent: Option<&Value>) -> Problem {
         let ProblemView { code, detail, members, .. } = serde_json::from_str(body).unwrap_or_default();
+        let whole: Value = serde_json::from_str(body).unwrap_or_default();
         let text = |text: &str| (!text.is_empty()).then(|| visible(text).into_owned());
         let place = members.field.or(members.parameter).map(|place| visible(&place).into_owned());
         let source = place.as_ref().and_then(|place| sent?[place.as_str()].as_str());
@@ -157,6 +165,7 @@ impl Problem {
             nearest,
             for_folder: None,
             named_by: members.named_by.unwrap_or_default(),
+            occurrences: whole["occurrences"].as_array().cloned().unwrap_or_default(),
         }
     }
 

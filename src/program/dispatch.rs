@@ -27,6 +27,7 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
     let api = || Api::new(&options.servers, options.ca_file.as_deref(), credentials::read(options.token_file.as_deref())?);
     match command {
         ClientCommand::Job(command) => commands::jobs::run(&api()?, screen, command),
+        ClientCommand::Repair(command) => commands::runs::repair::run(&api()?, screen, &command),
         ClientCommand::Apply(command) => apply::apply(&api()?, screen, &command),
         ClientCommand::Check(command) => apply::check(screen, &command),
         ClientCommand::Schema => apply::schema(screen),

@@ -80,7 +80,7 @@ fn a_backfill_needs_consent_and_its_result_is_the_exit_code() {
     ok("job create step --command true --after j");
     has(&ok(&format!("{start} --yes --wait")), &["succeeded: 2 of 2"]);
     for run in ok("run list -o name").lines() {
-        has(&shell.fails(1, &["run", "again", run]), &["job backfill --from 20", "-12-31T15:00:01Z 1 --only all"]);
+        has(&shell.fails(1, &["run", "again", run]), &["belongs to a backfill", "chrono-flow repair ", &format!("--run {run}")]);
         let page = server.api().get(&format!("/ui/runs/{run}")).text;
         assert!(page.contains("/ui/jobs/1/backfill?") && page.contains("only=all") && !page.contains("value=\"again"), "{page}");
     }

@@ -65,7 +65,7 @@ fn a_flow_is_awaited_shown_and_resumed() {
     assert!(alone.out == "root\n" && alone.err.contains("--flow"), "{}", alone.err);
     let failed = shell.run(&words("job run root --flow --wait"));
     assert_eq!((failed.code, &*failed.out), (1, "root\n0\n1\n2\n"), "{}", failed.err);
-    has(&failed.err, &["part 1 on standalone: failed: exit code 1", "load: skipped", "flow: failed", "run resume"]);
+    has(&failed.err, &["part 1 on standalone: failed: exit code 1", "load: skipped", "flow: failed", "chrono-flow repair root --run "]);
     let tree = shell.ok(&words("flow show load"));
     has(&tree, &["├─ check succeeded", "parts: 1 failed, 2 succeeded", "part 1 on standalone failed", "\nload skipped", "path root → "]);
     assert_eq!(shell.ok(&words("run logs split")), "0\n1\n2\n");
@@ -101,7 +101,10 @@ fn commands_say_which_steps_they_leave_out() {
     has(&notes("run resume root --wait"), &["after their parents: undo\n", "--from JOB"]);
     assert!(!notes("run resume root --from load --wait").contains("--from JOB"));
     let flow = shell.json(&words("flow show root"));
-    has(&notes(&format!("run again {}", flow["steps"][1]["parts"][0]["run_id"].as_str().unwrap())), &["all parts", "run resume"]);
+    has(
+        &notes(&format!("run again {}", flow["steps"][1]["parts"][0]["run_id"].as_str().unwrap())),
+        &["all parts", "chrono-flow repair load --run "],
+    );
     let middle = shell.run(&words("job run load --flow"));
     assert!(middle.err.contains("values are missing") && !middle.out.contains("it waits"), "{}{}", middle.out, middle.err);
 }

@@ -51,6 +51,7 @@ mod proxied;
 mod proxy_variables;
 mod records;
 mod refused_values;
+mod repair;
 mod rights;
 mod runners;
 mod runs;

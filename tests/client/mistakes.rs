@@ -38,6 +38,12 @@ fn an_unknown_command_gets_the_one_that_was_meant() {
         ("list", "job list"),
         ("drain w1", "worker drain w1"),
         ("run etl/load -p PASSWORD=x", "job run etl/load …"),
+        ("retry etl/load", "repair etl/load"),
+        ("rerun", "repair JOB"),
+        ("job rerun etl/load 2026-12-31", "repair etl/load 2026-12-31"),
+        ("job repair etl/load", "repair etl/load"),
+        ("flow retry etl/load --all", "repair etl/load …"),
+        ("run retry 7f3a9c21", "repair JOB --run 7f3a9c21"),
         ("run wait a", "run logs --follow a"),
         ("job logs a;b", "run logs 'a;b'"),
     ] {

@@ -76,7 +76,7 @@ fn a_repeat_keeps_the_due_time_and_the_parameters() {
     assert_eq!((only.code, &*only.out), (0, "load\n"), "{}", only.err);
     has(&only.err, &["stale", "c/pay"]);
     assert_eq!(last(&admin, 1)["due_at"], due);
-    has(&shell.fails(0, &words("run again a/root")), &["To keep the due time", "run repeat"]);
+    has(&shell.fails(0, &words("run again a/root")), &["the new run is due now", "It does not count for"]);
 
     create(shell, "plain", "echo $CHRONO_FLOW_SCHEDULED_AT");
     assert_eq!(shell.ok(&words("job run plain --wait")), shell.ok(&words("run repeat plain --wait")));

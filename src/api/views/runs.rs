@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use chrono_flow_model::occurrences::repair::RepeatGuards;
 use chrono_flow_model::{JobId, Occurrence, Run, RunId, UnixMs};
 
 use super::calendars::BackfillOffer;
@@ -56,7 +57,7 @@ pub struct ResumeFlow {
 }
 
 /// Options for repeating an occurrence. Without any, all its steps run again.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[schemars(example = json!({"from": null}))]
 pub struct RepeatRun {
     /// The name of a step. It runs again with all steps after it.
@@ -70,6 +71,9 @@ pub struct RepeatRun {
     /// Runs only the steps and parts that are not done. Final steps get a new turn.
     #[serde(default)]
     pub rest: bool,
+    /// `{}` refuses a repeat that would probably do work twice, as `run repeat` does. null: no guard refuses it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guards: Option<RepeatGuards>,
 }
 
 /// Work that somebody did by hand.

@@ -9,6 +9,9 @@ use serde::de::IgnoredAny;
 
 use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_model::containers::Backend;
+use chrono_flow_model::occurrences::advice::Advice;
+use chrono_flow_model::occurrences::doubt::Doubt;
+use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, RepairRefusal, RepairState};
 use chrono_flow_model::worker::WorkerRefusal;
 use chrono_flow_model::{
     AccessRule, Cause, Date, FolderInfo, Grant, GrantedJob, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Policy,
@@ -110,6 +113,32 @@ summaries! {
         old_defaults: Vec<String>,
         undone_by: Vec<String>,
         paused: Vec<String>,
+    }
+
+    RepairNotes of Repaired {
+        doubts: Option<Vec<DoubtSummary>>,
+        #[serde(default)]
+        warnings: Vec<String>,
+    }
+
+    RepairSummary of OccurrenceRepair {
+        job_name: String,
+        due_at: UnixMs,
+        date: Option<Date>,
+        key: Option<String>,
+        run_id: RunId,
+        result: Open<OccurrenceResult>,
+        state: Open<RepairState>,
+        run: Vec<String>,
+        keep: Vec<String>,
+        flow_id: Option<RunId>,
+        doubts: Vec<DoubtSummary>,
+        refusal: Option<RepairRefusal>,
+    }
+
+    DoubtSummary of Doubt {
+        text: String,
+        ways_out: Vec<Advice>,
     }
 
     FolderSummary of FolderInfo {

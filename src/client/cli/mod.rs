@@ -1,6 +1,6 @@
 //! The arguments of the client commands.
 //!
-//! - `calendars`, `cluster`, `flows`, `rights`, `runs` and `service` have some of them, and `job_flags` the fields of a job.
+//! - `calendars`, `cluster`, `flows`, `repair`, `rights`, `runs` and `service` have some of them, and `job_flags` the fields of a job.
 //! - `values`: the parsers of their values.
 //! - `timers` has the arguments of `timer`.
 //! - `hooks` has the arguments of `hook`.
@@ -11,6 +11,7 @@ mod cluster;
 mod flows;
 mod hooks;
 mod job_flags;
+mod repair;
 mod rights;
 mod runs;
 mod secrets;
@@ -27,6 +28,7 @@ pub use cluster::ClusterCommand;
 pub use flows::{FlowCommand, LockCommand};
 pub use hooks::{HookCommand, HookSet};
 pub use job_flags::JobFields;
+pub use repair::Repair;
 pub use rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use runs::{JobHistory, RunGrep, RunList};
 pub use secrets::SecretCommand;
@@ -243,7 +245,7 @@ pub enum JobCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Run a job now. Exit code 1 if `overlap` skips the run.
+    /// Run a job now. To get a past time done, use `chrono-flow repair`. Exit code 1 if `overlap` skips the run.
     Run {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
@@ -379,18 +381,40 @@ pub enum RunCommand {
         #[arg(long, value_name = "STREAM", ignore_case = true)]
         stream: Option<StreamName>,
     },
-    /// Run the job of a run again, with the same parameters. The job's current version runs. It is due now: `repeat` keeps the due time.
-    Again {
-        #[arg(value_name = "RUN", help = RUN_HELP)]
+    /// Record that you have done the work of a run by hand. The steps after it then start.
+    MarkDone {
+        #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
         run: String,
-        /// Wait until the new run ends, and show its output. Exit code: 0 if it succeeded, otherwise 1.
+        /// A note for your colleagues about the work that you did.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// A value that the command would have written for later steps. Repeatable.
+        #[arg(long = "value", value_name = "NAME=VALUE")]
+        values: Vec<String>,
+        /// Wait until the later steps end, and show their output. Exit code: 0 if all work is done, otherwise 1.
         #[arg(short, long)]
         wait: bool,
-        /// Print only the id of the new run.
-        #[arg(short, long, conflicts_with = "wait")]
-        quiet: bool,
     },
-    /// Run the due time of a run again, with the same parameters and all steps, even if it is done.
+    /// Cancel a run. If its command is running, it is stopped.
+    Cancel {
+        #[arg(value_name = "RUN", help = RUN_HELP)]
+        run: String,
+        /// Cancel the whole flow of the run.
+        #[arg(long)]
+        flow: bool,
+    },
+    /// Repeat the steps and parts of a flow that did not succeed, even despite a doubt. Prefer `chrono-flow repair`.
+    Resume {
+        #[arg(value_name = "RUN", help = RUN_HELP)]
+        run: String,
+        /// Also repeat this step and all steps after it.
+        #[arg(long, value_name = "JOB")]
+        from: Option<String>,
+        /// Wait until the flow ends, and show its output. Exit code: 0 if it succeeded, otherwise 1.
+        #[arg(short, long)]
+        wait: bool,
+    },
+    /// Run the due time of a run again with all its steps, even if it is done. Prefer `chrono-flow repair`.
     Repeat {
         #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
         run: String,
@@ -410,38 +434,16 @@ pub enum RunCommand {
         #[arg(short, long)]
         wait: bool,
     },
-    /// Record that you have done the work of a run by hand. The steps after it then start.
-    MarkDone {
-        #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
-        run: String,
-        /// A note for your colleagues about the work that you did.
-        #[arg(long, value_name = "TEXT")]
-        reason: String,
-        /// A value that the command would have written for later steps. Repeatable.
-        #[arg(long = "value", value_name = "NAME=VALUE")]
-        values: Vec<String>,
-        /// Wait until the later steps end, and show their output. Exit code: 0 if all work is done, otherwise 1.
-        #[arg(short, long)]
-        wait: bool,
-    },
-    /// Resume the flow or fan-out of a run: repeat the steps and parts that did not succeed.
-    Resume {
+    /// Start a new run with the parameters of this one. It is due now: `chrono-flow repair` gets the old time done.
+    Again {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
-        /// Also repeat this step and all steps after it.
-        #[arg(long, value_name = "JOB")]
-        from: Option<String>,
-        /// Wait until the flow ends, and show its output. Exit code: 0 if it succeeded, otherwise 1.
+        /// Wait until the new run ends, and show its output. Exit code: 0 if it succeeded, otherwise 1.
         #[arg(short, long)]
         wait: bool,
-    },
-    /// Cancel a run. If its command is running, it is stopped.
-    Cancel {
-        #[arg(value_name = "RUN", help = RUN_HELP)]
-        run: String,
-        /// Cancel the whole flow of the run.
-        #[arg(long)]
-        flow: bool,
+        /// Print only the id of the new run.
+        #[arg(short, long, conflicts_with = "wait")]
+        quiet: bool,
     },
 }
 

@@ -45,7 +45,13 @@ pub enum TimerCommand {
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<String>,
     },
-    /// Run the timers and deliveries of a job again that are not done, with their parameters, the oldest first.
+    /// Give up the timers and deliveries of a job that are not done. That ends their alarm.
+    Dismiss {
+        /// The name or id of a job.
+        #[arg(value_name = "JOB")]
+        job: String,
+    },
+    /// Run the timers and deliveries of a job again that are not done, the oldest first. Prefer `chrono-flow repair JOB --all`.
     Repeat {
         /// The name or id of a job.
         #[arg(value_name = "JOB")]
@@ -59,11 +65,5 @@ pub enum TimerCommand {
         /// Also those whose result is unknown or from a backup, and those with lost runs. They may then run twice.
         #[arg(long)]
         unknown: bool,
-    },
-    /// Give up the timers and deliveries of a job that are not done. That ends their alarm.
-    Dismiss {
-        /// The name or id of a job.
-        #[arg(value_name = "JOB")]
-        job: String,
     },
 }

@@ -42,7 +42,8 @@ pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>)
     };
     let is_resumable = kept.is_some() && state.is_final();
     let resumes = kept.as_ref().map_or(resumes, |group| group.resumes);
-    Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, slowest_path: slowest_path(&steps), steps })
+    let slowest_path = slowest_path(&steps);
+    Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, steps, slowest_path, doubts: None, warnings: Vec::new() })
 }
 
 fn steps_of_group(ledger: &Ledger, id: RunId, group: &Group, rows: &HashMap<RunId, &Run>) -> Vec<Step> {

@@ -12,9 +12,10 @@ use crate::message::request::Request;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::runs::ResumeFlow;
 use chrono_flow_interface::{EngineError, FlowError};
-use chrono_flow_model::{ErrorCode, JobId, LockInfo};
+use chrono_flow_model::{ErrorCode, Flow, JobId, LockInfo};
 
 use super::lookup;
+use super::older_repairs::{self, Notes};
 
 /// `GET /jobs/{id}/flow`
 pub async fn of_job(context: Arc<Context>, request: Request) -> Answer {
@@ -38,7 +39,9 @@ pub async fn resume(context: Arc<Context>, mut request: Request) -> Answer {
         Some(name) => Some(step_named(&context, &name, "from").await?),
         None => None,
     };
-    reply::json(StatusCode::ACCEPTED, &context.engine.for_flows().resume_flow(run, step, requester).await?)
+    let Notes { doubts, warnings } = older_repairs::of_resume(&context, run, step).await;
+    let flow = context.engine.for_flows().resume_flow(run, step, requester).await?;
+    reply::json(StatusCode::ACCEPTED, &Flow { doubts, warnings, ..flow })
 }
 
 /// The job that this field of a request names as a step.

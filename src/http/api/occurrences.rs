@@ -15,11 +15,12 @@ use chrono_flow_api::grid::WithSteps;
 use chrono_flow_api::parameters::{CURSOR, REDONE, RESULT, SINCE, STEPS, UNTIL};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_interface::{KeyFilter, OccurrenceCursor, OccurrenceQuery};
-use chrono_flow_model::{ErrorCode, JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest};
+use chrono_flow_model::{ErrorCode, JobId, Misfit, Occurrence, OccurrenceResult, RepairRequest, Repaired};
 
 use super::flows::step_named;
 use super::lookup;
 use super::lookup::history::{self, Cursor};
+use super::older_repairs::{self, Notes};
 use super::runs::selection::{choices, key};
 
 /// `GET /occurrences`
@@ -47,7 +48,7 @@ pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
 pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
     let run = request.run_id()?;
     let requester = context.caller.requester(request.key()?);
-    let RepeatRun { from, only, rest } = json::read(request.object_or_none().await?, &context.present())?;
+    let RepeatRun { from, only, rest, guards } = json::read(request.object_or_none().await?, &context.present())?;
     let repair = match (from, only) {
         (None, None) if rest => RepairRequest::RepeatRest,
         _ if rest => return Err(Misfit::value("rest", "`from` or `only` too", "one of `from`, `only` and `rest`").into()),
@@ -56,7 +57,13 @@ pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
         (None, Some(name)) => RepairRequest::RepeatOnly(vec![step_named(&context, &name, "only").await?]),
         (Some(_), Some(_)) => return Err(Misfit::value("only", "`from` too", "one of `from` and `only`").into()),
     };
-    reply::json(StatusCode::ACCEPTED, &context.engine.for_occurrences().repair(run, repair, requester).await?)
+    let Notes { doubts, warnings } = older_repairs::of_repeat(&context, run, &repair).await;
+    let repair = match guards {
+        Some(guards) => RepairRequest::Guarded(Box::new(repair), guards),
+        None => repair,
+    };
+    let repaired = context.engine.for_occurrences().repair(run, repair, requester).await?;
+    reply::json(StatusCode::ACCEPTED, &Repaired { doubts, warnings, ..repaired })
 }
 
 /// `POST /runs/{run}/mark-done`
@@ -65,7 +72,9 @@ pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
     let requester = context.caller.requester(request.key()?);
     let MarkDone { reason, values } = json::read(request.object_or_none().await?, &context.present())?;
     let mark = RepairRequest::MarkDone { steps: Vec::new(), reason, values };
-    reply::json(StatusCode::ACCEPTED, &context.engine.for_occurrences().repair(run, mark, requester).await?)
+    let Notes { doubts, warnings } = older_repairs::of_mark(&context, run).await;
+    let repaired = context.engine.for_occurrences().repair(run, mark, requester).await?;
+    reply::json(StatusCode::ACCEPTED, &Repaired { doubts, warnings, ..repaired })
 }
 
 /// `POST /jobs/{id}/repeat-timers`

@@ -95,8 +95,7 @@ fn the_document_has_each_error_with_its_status_and_no_other() {
     for name in rows.iter().flat_map(|row| in_backticks(row[1])) {
         assert!(ErrorCode::from_name(name).is_some(), "there is no error `{name}`");
     }
-    // A repeat of timers shows only the text of `is_step`, so no response has that code.
-    for code in ErrorCode::all().filter(|code| *code != ErrorCode::IsStep) {
+    for code in ErrorCode::all() {
         let status = code.status().to_string();
         let has_it = |row: &Vec<&str>| row[0].contains(&status) && in_backticks(row[1]).any(|name| name == code.name());
         assert!(rows.iter().any(has_it), "docs/api.md lacks `{}` with the status {status}", code.name());

@@ -7,7 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{JobId, RunId, UnixMs, Values};
 
+use super::doubt::Doubt;
 use super::occurrence::Occurrence;
+
+/// The field that a refusal names if only [`RepeatGuards::allow_repaired`] is missing.
+pub const ALLOW_REPAIRED_FIELD: &str = "guards.allow_repaired";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RepairRequest {
@@ -26,6 +30,30 @@ pub enum RepairRequest {
         reason: String,
         values: Values,
     },
+    /// One of the repeats, unless a guard refuses it.
+    Guarded(Box<RepairRequest>, RepeatGuards),
+}
+
+impl RepairRequest {
+    /// The steps that it names.
+    pub fn steps(&self) -> &[JobId] {
+        match self {
+            RepairRequest::Repeat | RepairRequest::RepeatRest => &[],
+            RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
+            RepairRequest::Guarded(repeat, _) => repeat.steps(),
+        }
+    }
+}
+
+/// Refuses a repeat that would probably do work twice, or that lacks a new first step. The fields allow some of these cases.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RepeatGuards {
+    /// Allows work that may be done: its result is unknown or from a backup, a later run has done the same, or parts were lost.
+    #[serde(default)]
+    pub allow_unknown: bool,
+    /// Allows work that a repair has done, unless the request names a run that shows it as not done.
+    #[serde(default)]
+    pub allow_repaired: bool,
 }
 
 /// A repair that has begun.
@@ -48,6 +76,12 @@ pub struct Repaired {
     pub old_defaults: Vec<String>,
     /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
     pub undone_by: Vec<String>,
+    /// The doubts that would have stopped `POST /jobs/{id}/repairs`. Absent if the server could not check that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubts: Option<Vec<Doubt>>,
+    /// Other surprises, for people. Only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Selects the timers and deliveries of a job that are not done.

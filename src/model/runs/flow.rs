@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::occurrences::doubt::Doubt;
 use crate::{FanOut, JobId, On, Reason, Run, RunId, RunState, Stage, StepEdge, UnixMs, WorkerId};
 
 /// The jobs that edges connect with a job.
@@ -48,6 +49,12 @@ pub struct Flow {
     pub steps: Vec<Step>,
     /// The numbers of the steps that have determined the duration, from the root on.
     pub slowest_path: Vec<u32>,
+    /// Only in the response to a resume: the doubts that would have stopped a repair. Absent if the server could not check that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubts: Option<Vec<Doubt>>,
+    /// Only in the response to a resume, and only if there are any: other surprises, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl Flow {

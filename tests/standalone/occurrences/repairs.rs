@@ -78,7 +78,7 @@ fn a_repeat_keeps_the_due_time_and_run_again_says_so() {
     site.hears("ops", &["sync failure", "sync recovery"]);
     assert_eq!(each(&site.history("sync").into(), "is_repaired"), json!([true]));
 
-    assert_has(site.client().ok(&format!("run again {run} --wait 2>&1")), "run repeat");
+    assert_has(site.client().ok(&format!("run again {run} --wait 2>&1")), "It does not count for");
     assert!(site.done("sync")[1] > due);
     assert_eq!(each(&site.history("sync").into(), "is_manual"), json!([true, false]));
 }

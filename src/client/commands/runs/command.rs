@@ -20,7 +20,7 @@ use chrono_flow_model::{Run, RunState};
 use super::describe::{cpu, ending, is_final, memory, occurrence_line, pending, took};
 use super::find::{Which, look_up};
 use super::member::{Flow, Member};
-use super::occurrences::repair;
+use super::occurrences::repeat;
 use super::start::{self, Shows};
 use super::{flows, follow, grep, list, waiting};
 
@@ -46,9 +46,9 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
         RunCommand::Repeat { run, from, only, rest, unknown, wait } => {
-            repair::repeat(api, screen, &run, RepeatRun { from, only, rest }, unknown, wait)
+            repeat::repeat(api, screen, &run, RepeatRun { from, only, rest, guards: None }, unknown, wait)
         }
-        RunCommand::MarkDone { run, reason, values, wait } => repair::mark_done(api, screen, &run, reason, &values, wait),
+        RunCommand::MarkDone { run, reason, values, wait } => repeat::mark_done(api, screen, &run, reason, &values, wait),
         RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
         RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),
         RunCommand::Cancel { run, flow: false } => cancel(api, screen, &newest(&run)?),

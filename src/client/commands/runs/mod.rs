@@ -3,8 +3,8 @@
 //! - `command`: the subcommands. `list`, `grep`, `start` and `follow` are the larger ones.
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
 //! - `selection`: the filters of `list` and `grep`. `waiting`: the progress of a run.
-//! - `flows`: the commands for whole flows. `member`: the place of a run in one. `occurrences`: their history and repairs.
-//! - `timers`: `chrono-flow timer …`
+//! - `flows`: the commands for whole flows. `member`: the place of a run in one. `occurrences`: their history, repeats and marks.
+//! - `repair`: `chrono-flow repair`. `timers`: `chrono-flow timer …`
 
 mod command;
 pub mod describe;
@@ -15,6 +15,7 @@ mod grep;
 mod list;
 mod member;
 pub mod occurrences;
+pub mod repair;
 mod selection;
 pub mod start;
 mod terminal;

@@ -7,14 +7,12 @@ use uuid::Uuid;
 
 use crate::api::{Api, Ask};
 use crate::cli::Format;
-use crate::commands::calendars::backfills::command_for;
 use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
 use chrono_flow_api::cautions::{flow_still_open, still_waiting};
 use chrono_flow_api::parameters::{LIMIT, RESULT, STATE};
-use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{RunNow, StartRun};
@@ -27,8 +25,9 @@ use chrono_flow_model::{Reason, Run, RunState, WaitKind};
 const OPEN_READ_MAX: usize = 20;
 
 use super::describe::ending;
-use super::flows::{advice, output};
-use super::member::{Flow, JobFlow, Member};
+use super::flows::output;
+use super::member::{JobFlow, Member};
+use super::repair::advice;
 use super::waiting;
 
 /// Parses the values of a flag such as `--parameter`.
@@ -63,14 +62,11 @@ impl Shows {
 pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     let member: Member = api.get(format!("/runs/{id}"))?.read()?;
     let (is_part, run) = (member.is_part(), member.run);
-    if member.backfill_id.is_some() {
-        let flow: Option<Flow> = member.flow.and_then(|_| waiting::read(api, &format!("/runs/{id}/flow")));
-        let (root, from) = (flow.and_then(|flow| flow.steps.first()?.job_id).unwrap_or(run.job_id), run.scheduled_at);
-        let command = command_for(&root.to_string(), BackfillOffer { from, until: from.plus_secs(1) });
-        let why = "this run belongs to a backfill, and a manual run would get the present time";
-        return Err(Failure::Failed(format!("{why}. To run its time again: chrono-flow run repeat {id}, or {command} --only all")));
-    }
     let job: JobSummary = api.get(format!("/jobs/{}", run.job_id))?.read()?;
+    let repair = advice::repair_of(api, &job.spec.name, run.id);
+    if member.backfill_id.is_some() {
+        return Err(Failure::Failed(format!("this run belongs to a backfill, and a manual run would get the present time. {repair}")));
+    }
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         let why = match JobFlow::continues_after(api, run.job_id) {
             true => "does not declare. If it is for a later step, use `job run --flow -p`",
@@ -78,14 +74,16 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
         };
         return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job {why}")));
     }
-    let may_repair = advice::may_repair(api);
-    if is_part && may_repair {
-        note(format_args!("note: this runs all parts. To repeat only those that did not succeed: chrono-flow run resume {id}"));
+    if is_part {
+        note("note: this runs all parts, also those that have succeeded");
     }
-    let due = times::local(run.scheduled_at, &screen.zone);
-    let remedy = if may_repair { format!("chrono-flow run repeat {id}") } else { "ask somebody with the role `operator`".to_owned() };
-    let key = if run.key.is_some() { " and the key" } else { "" };
-    note(format_args!("note: the new run is due now. To keep the due time {due}{key}: {remedy}"));
+    // `start` has the note for the newest due time.
+    if advice::undone_due_time(api, run.job_id).is_none_or(|(due, _)| due != run.scheduled_at) {
+        let due = times::local(run.scheduled_at, &screen.zone);
+        let key = if run.key.is_some() { ", and has no key" } else { "" };
+        let remedy = if run.state == RunState::Succeeded { String::new() } else { format!(" {repair}") };
+        note(format_args!("note: the new run is due now{key}. It does not count for {due}.{remedy}"));
+    }
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 
@@ -133,6 +131,11 @@ pub fn start(
         && let Some(text) = older_work(api, &found, &run, is_flow || is_step)
     {
         note(format_args!("warning: {text}"));
+    }
+    if let Some((due, undone)) = advice::undone_due_time(api, found.job.id) {
+        let due = times::local(due, &screen.zone);
+        let repair = advice::repair_of(api, &found.job.spec.name, undone);
+        note(format_args!("note: the work for {due} is not done, and a new run will not get it done. {repair}"));
     }
     if !is_flow && JobFlow::continues_after(api, found.job.id) {
         note("note: the steps after this job don't start. `job run --flow` starts them too");

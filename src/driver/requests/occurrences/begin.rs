@@ -16,7 +16,18 @@ pub(super) async fn begin(inner: &EngineState, plan: RepairPlan, requester: &Req
     // The repair has begun, so a failure to read it must not look like a refusal. The user would try again.
     let occurrences = occurrences_with(inner, run).await.unwrap_or_default();
     let occurrence = occurrences.into_iter().next().unwrap_or_else(|| reopened(root));
-    Ok(Repaired { occurrence, flow_id: flow, stale, paused, reused, defaulted, old_defaults, undone_by })
+    Ok(Repaired {
+        occurrence,
+        flow_id: flow,
+        stale,
+        paused,
+        reused,
+        defaulted,
+        old_defaults,
+        undone_by,
+        doubts: None,
+        warnings: Vec::new(),
+    })
 }
 
 async fn propose(inner: &EngineState, repair: Repair, run: RunId, due: UnixMs, requester: &Requester) -> Result<(), EngineError> {

@@ -3,12 +3,14 @@
 //! - `reads`: the answers that need more than one call of the reader.
 //! - `repairs` plans and begins `repair`.
 //! - `plan` checks a repeat or a mark, and `begin` proposes it. Between the two, the caller checks the rights on the selected steps.
+//! - `guards` has the refusals that a repeat can ask for.
 //! - `resume` makes the command for a resume. `timers` repeats or dismisses many timers at once.
 //! - For all repairs: `overtaken` finds the steps with a newer success, `given_values` refuses a repair that would drop a value, and
 //!   `objections` has the words for the refusals of the planner.
 
 mod begin;
 mod given_values;
+mod guards;
 mod objections;
 mod overtaken;
 mod plan;

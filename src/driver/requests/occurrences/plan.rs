@@ -17,7 +17,7 @@ use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::{Occurrence, RepairRequest, RunId, UnixMs};
 
 use super::objections::in_words;
-use super::{given_values, overtaken};
+use super::{given_values, guards, overtaken};
 
 /// The work that a request means.
 struct Work {
@@ -40,7 +40,17 @@ pub(super) async fn plan(
         return Err(EngineError::Conflict(ON_HOLD.into()));
     }
 
-    let Work { mut family, run } = read_work(&mut reader, run, &asked).await?;
+    let named = reader.family_with(run).await?;
+    let asked = match asked {
+        // A request that is sent again must get its first answer, although it has done the work by now (PROTOCOL A3).
+        RepairRequest::Guarded(repeat, _) if reader.ledger.occurrences().has_repaired(&request) => *repeat,
+        RepairRequest::Guarded(repeat, guards) => {
+            guards::check(&mut reader, &named, run, &repeat, guards, now).await?;
+            *repeat
+        }
+        unguarded => unguarded,
+    };
+    let Work { mut family, run } = read_work(&mut reader, named, run, &asked).await?;
     if matches!(asked, RepairRequest::MarkDone { .. }) {
         note_later_flow(&mut reader, &mut family).await?;
     }
@@ -66,13 +76,12 @@ pub(super) async fn plan(
     Ok(plan)
 }
 
-/// Usually that is the family of the named run.
+/// Usually that is `family`, which has the named run.
 ///
 /// The exception is a step that has outlived its flow: `load` still ran when the ledger was lost (PROTOCOL C7). Repeated alone, it
 /// would begin a flow without its parents, and for the day of its own zone. So a repeat means the flow of its root for that time. A
 /// mark is refused, because nobody knows which other steps have run.
-async fn read_work(reader: &mut Reader<'_>, run: RunId, asked: &RepairRequest) -> Result<Work, EngineError> {
-    let family = reader.family_with(run).await?;
+async fn read_work(reader: &mut Reader<'_>, family: Family, run: RunId, asked: &RepairRequest) -> Result<Work, EngineError> {
     if !family.is_stray(&Today(&reader.ledger)) {
         return Ok(Work { family, run });
     }

@@ -10,7 +10,9 @@ use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
 use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
-use crate::commands::runs::member::{Flow, JobFlow, Member, Step, warn_of_lost_work};
+use crate::commands::runs::member::{Flow, JobFlow, Member, Step};
+use crate::commands::runs::occurrences::repeat::warn_of_doubts;
+use crate::commands::runs::repair::advice;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
@@ -18,9 +20,9 @@ use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{Cause, ErrorCode, JobId, On, RunId, RunState};
+use chrono_flow_model::{Cause, ErrorCode, JobId, OccurrenceResult, On, RunId, RunState};
 
-use super::{advice, output, tree};
+use super::{output, tree};
 
 pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }: FlowCommand) -> Outcome {
     let id = match meant(api, &member, Which::InFlow)? {
@@ -42,7 +44,7 @@ pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }:
     if wait {
         return output::wait_for_flow(api, screen, &id, None);
     }
-    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(api, screen, flow, &id))
+    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(api, screen, flow))
 }
 
 fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
@@ -54,45 +56,32 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let from = from.map(|job| Found::look_up(api, job)).transpose()?;
     let is_from = from.is_some();
     let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
-    warn_of_lost_work(&before);
-    advice::warn_of_redone(api, &before);
-    advice::warn_of_resume(api, &id, from.as_ref().map(|from| from.job.id));
-    let paused = paused_steps(api, &before);
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
-    // The key makes the request idempotent (PROTOCOL A3).
-    let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable());
-    if answer.as_ref().is_err_and(|failure| failure.is(ErrorCode::FinalStepRan)) {
-        advice::note_done_parts(api, &id);
-    }
-    if answer.as_ref().is_err_and(|failure| failure.is(ErrorCode::NotResumable)) {
-        advice::note_repair(api, &before);
-    }
-    let answer = answer?;
+    let answer = api.call(&ask.idempotent()).inspect_err(|failure| explain_refusal(api, &before, failure))?;
     let now: Flow = answer.read()?;
+    warn_of_doubts(answer.read()?);
     note_kept_clean_ups(&before, &now);
-    warn_of_final_steps(&before, &now);
     if is_from {
         note_repeated_parts(&before, &now);
-    } else {
-        warn_of_rolled_back_parts(&before);
-    }
-    if !paused.is_empty() {
-        note(format_args!("warning: these steps are paused, so they don't run now: {paused}"));
     }
     if wait {
         note("the flow is resumed"); // An error of the wait must not look like a refusal.
         return output::wait_for_flow(api, screen, &id, Some(&before));
     }
-    answer.show(screen, |flow| tree::show(api, screen, flow, &id))
+    answer.show(screen, |flow| tree::show(api, screen, flow))
 }
 
-/// The names of the paused steps that have work left. A repair runs a paused root.
-fn paused_steps(api: &Api, flow: &Flow) -> String {
-    let root = flow.steps.first().and_then(|root| root.job_id);
-    let today = root.and_then(|root| waiting::read::<JobFlow>(api, &format!("/jobs/{root}/flow")));
-    let is_paused = |step: &&Step| today.iter().flat_map(|it| &it.steps).any(|it| it.is_paused && it.job_id == step.job_id);
-    let left = flow.steps.iter().skip(1).filter(|step| step.job_id.is_some() && step.state != Some(Open::Known(RunState::Succeeded)));
-    some_of(left.filter(is_paused).map(|step| step.name().to_owned()))
+/// Says whether work is left after a resume was refused, and names its repair.
+fn explain_refusal(api: &Api, flow: &Flow, failure: &Failure) {
+    if !failure.is(ErrorCode::FinalStepRan) && !failure.is(ErrorCode::NotResumable) {
+        return;
+    }
+    let work = flow.first_run().and_then(|root| waiting::occurrence(api, root));
+    if work.is_some_and(|work| work.result == OccurrenceResult::Done && work.is_repaired) {
+        note("note: a repair has done this work since, so nothing is left to do");
+    } else {
+        advice::advise(api, flow);
+    }
 }
 
 /// A job means its newest flow. If that was idle, it means the one that keeps the job in trouble.
@@ -135,31 +124,6 @@ fn note_repeated_parts(before: &Flow, now: &Flow) {
     }
 }
 
-/// `--from` lets a resume pass the final steps that have run, whichever step it names. A roll-back stops no resume.
-fn warn_of_final_steps(before: &Flow, now: &Flow) {
-    let may_undo = |step: &Step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name());
-    let finals = some_of(before.steps.iter().filter(|step| may_undo(step) && step.has_started()).map(|step| step.name().to_owned()));
-    let steps = before.steps.iter().zip(&now.steps).filter(|(old, new)| !may_undo(old) && !good_runs(old).is_disjoint(&good_runs(new)));
-    let kept = some_of(steps.map(|(step, _)| step.name().to_owned()));
-    let root = now.steps.iter().find_map(|step| step.run.as_ref());
-    if let Some(root) = root.filter(|_| !finals.is_empty() && !kept.is_empty()) {
-        note(format_args!("warning: {finals} may have undone work that does not run again: {kept}. {}", advice::if_undone(root.run.id)));
-    }
-}
-
-/// A resume keeps the parts that have succeeded, although a roll-back may have undone all of them.
-fn warn_of_rolled_back_parts(flow: &Flow) {
-    let has_succeeded = |state: &Option<Open<RunState>>| *state == Some(Open::Known(RunState::Succeeded));
-    for roll_back in flow.steps.iter().filter(|step| step.has_started()) {
-        let failed = roll_back.after.iter().filter(|edge| edge.on == On::Failure.name()).filter_map(|edge| flow.steps.get(edge.step));
-        for step in failed.filter(|step| !has_succeeded(&step.state) && step.parts.iter().any(|part| has_succeeded(&part.state))) {
-            let (step, roll_back) = (step.name(), roll_back.name());
-            note(format_args!("warning: the parts of {step} that have succeeded don't run again, although {roll_back} has run after them"));
-            note(format_args!("if it has undone their work, cancel the flow, and use `run repeat --from {step}`"));
-        }
-    }
-}
-
 /// Waits briefly for the end of the flow.
 pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
@@ -181,5 +145,5 @@ pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
             note("its final steps run after the first cancellation. A second one stops them");
         }
     }
-    answer.show(screen, |flow| tree::show(api, screen, flow, &id))
+    answer.show(screen, |flow| tree::show(api, screen, flow))
 }

@@ -1,9 +1,7 @@
 //! Flows and fan-outs.
 //!
 //! - `command`: `flow show`, `run resume` and `run cancel --flow`. `tree` prints a flow. `output` prints and follows its output.
-//! - `advice` names the repair.
 
-pub mod advice;
 pub mod command;
 pub mod output;
 mod tree;

@@ -9,6 +9,7 @@ use crate::api::{Api, ApiResponse, parse};
 use crate::cli::StreamName;
 use crate::commands::runs::describe::{is_final, occurrence_line, summary};
 use crate::commands::runs::member::{Flow, Member, Step, state_name};
+use crate::commands::runs::repair::advice;
 use crate::commands::runs::{follow, waiting};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Watch;
@@ -19,7 +20,7 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
 use chrono_flow_model::{ErrorCode, JobId, JobSpec, OccurrenceResult, RunId, RunState};
 
-use super::{advice, tree};
+use super::tree;
 
 /// The pause between two looks at a flow. A large flow takes long to read, so the pause is at least a multiple of that time.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -122,7 +123,7 @@ fn note_occurrence(screen: &Screen, occurrence: Option<&OccurrenceSummary>) {
 
 /// Shows the output of the whole flow of a run until it ends. Leaves out the runs in `before`.
 pub fn wait_for_flow(api: &Api, screen: &Screen, id: &str, before: Option<&Flow>) -> Outcome {
-    let shown = before.iter().flat_map(|flow| &flow.steps).flat_map(runs).map(|run| run.id).collect();
+    let shown = before.into_iter().flat_map(run_ids).collect();
     let Some(answer) = Watcher { shown, needs_result: true, ..Watcher::new(api, screen) }.follow(id)? else {
         return wait_for_retries(api, screen, id);
     };
@@ -135,10 +136,23 @@ pub fn wait_for_flow(api: &Api, screen: &Screen, id: &str, before: Option<&Flow>
     } else {
         note(format_args!("flow: {}", tree::result(&flow)));
         note_occurrence(screen, occurrence.as_ref());
-        advice::advise(api, &flow, id);
+        advice::advise(api, &flow);
     }
     let is_undone = occurrence.and_then(|it| it.result.known()).is_some_and(OccurrenceResult::is_undone);
     Ok(u8::from(flow.state != RunState::Succeeded || is_undone))
+}
+
+/// Shows the output of the flow of `member` until it ends, without the runs in `shown`. Adds those that it has shown.
+pub fn follow_flow(api: &Api, screen: &Screen, member: RunId, shown: &mut HashSet<RunId>) -> Result<(), Failure> {
+    let mut watcher = Watcher { shown: std::mem::take(shown), needs_result: true, ..Watcher::new(api, screen) };
+    watcher.follow(&member.to_string())?;
+    *shown = watcher.shown;
+    Ok(())
+}
+
+/// The newest runs of all steps and parts.
+pub fn run_ids(flow: &Flow) -> impl Iterator<Item = RunId> {
+    flow.steps.iter().flat_map(runs).map(|run| run.id)
 }
 
 fn read(api: &Api, id: &str) -> Result<Option<ApiResponse>, Failure> {
@@ -196,7 +210,7 @@ impl<'a> Watcher<'a> {
     }
 
     /// Returns the flow at the end. None if the run turns out to have no flow.
-    fn follow(mut self, id: &str) -> Result<Option<ApiResponse>, Failure> {
+    fn follow(&mut self, id: &str) -> Result<Option<ApiResponse>, Failure> {
         // The run that the line of progress describes.
         let mut awaited: Option<(RunId, Option<Watch>)> = None;
         loop {

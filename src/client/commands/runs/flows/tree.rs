@@ -6,6 +6,7 @@ use crate::api::Api;
 use crate::cli::Format;
 use crate::commands::runs::describe::{reasons, took};
 use crate::commands::runs::member::{Flow, Part, Step, state_name};
+use crate::commands::runs::repair::advice::advise;
 use crate::failure::Failure;
 use crate::screen::{Screen, listed, or_empty};
 use crate::times;
@@ -13,8 +14,6 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_documents::fields::after_in_words;
 use chrono_flow_model::text::lists::some_of;
 use chrono_flow_model::{Cause, On, Reason, RunState, Verdict};
-
-use super::advice::advise;
 
 /// A deeper step starts at the left margin again.
 const DEPTH_MAX: usize = 8;
@@ -86,8 +85,7 @@ pub fn show_jobs(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
     screen.table(&["STEP", "DETAILS"], layout(steps).iter().map(row).collect())
 }
 
-/// `id` is any run of the flow.
-pub fn show(api: &Api, screen: &Screen, mut flow: Flow, id: &str) -> Result<(), Failure> {
+pub fn show(api: &Api, screen: &Screen, mut flow: Flow) -> Result<(), Failure> {
     for step in flow.steps.iter_mut().filter(|step| flow.state == RunState::Lost && step.state.is_none()) {
         (step.job_name, step.state) = (Some("(not in the history)".to_owned()), Some(Open::Unknown("unknown".into())));
     }
@@ -119,7 +117,7 @@ pub fn show(api: &Api, screen: &Screen, mut flow: Flow, id: &str) -> Result<(), 
         ("slowest path", slowest(&flow)),
     ])?;
     screen.flush()?;
-    advise(api, &flow, id);
+    advise(api, &flow);
     Ok(())
 }
 

@@ -1,9 +1,9 @@
 //! Occurrences: the work of a job for one due time.
 //!
-//! - `history`: `job history`. `grid`: its output for a root. `repair`: `run repeat` and `run mark-done`.
+//! - `history`: `job history`. `grid`: its output for a root. `repeat`: `run repeat` and `run mark-done`.
 //! - `timers`: `timer repeat` and `timer dismiss`.
 
 mod grid;
 pub mod history;
-pub mod repair;
+pub mod repeat;
 pub mod timers;

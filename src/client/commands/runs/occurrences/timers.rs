@@ -13,6 +13,7 @@ use crate::progress::Progress;
 use crate::screen::{Screen, warn};
 use crate::times;
 use chrono_flow_model::On;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::repair::{RepeatTimers, RepeatedTimers};
 
 /// The pause while the server has too many open repeats.
@@ -22,12 +23,11 @@ pub fn repeat(api: &Api, screen: &Screen, found: &Found, since: Option<String>, 
     let time = |typed: Option<String>| typed.map(|typed| times::instant(&typed, screen.now)).transpose();
     let steps = waiting::read::<JobFlow>(api, &format!("{}/flow", found.path())).map_or(Vec::new(), |flow| flow.steps);
     if steps.iter().any(|step| step.is_final() || step.after.iter().any(|edge| edge.on == On::Failure.name())) {
-        warn(&[
-            "after a final step or a roll-back, this also runs the work that has succeeded. `run repeat RUN --rest` keeps it".to_owned()
-        ]);
+        let remedy = Advice::repair(&found.job.spec.name, Work::All).command;
+        warn(&[format!("after a final step or a roll-back, this also runs the work that has succeeded. `{remedy}` checks that first")]);
     }
     let all = repeat_all(api, found, RepeatTimers { since: time(since)?, until: time(until)?, unknown, cursor: None })?;
-    super::repair::warn_of_old_defaults(&Vec::from_iter(all.old_defaults.iter().cloned()));
+    super::repeat::warn_of_old_defaults(&Vec::from_iter(all.old_defaults.iter().cloned()));
     let refused = all.refused.len();
     if screen.is_json() {
         screen.json(&json!(all).to_string())?;

@@ -14,6 +14,7 @@ impl Planner<'_> {
             RepairRequest::RepeatFrom(jobs) => Ok(RepairAction::RepeatFrom(jobs)),
             RepairRequest::RepeatOnly(jobs) => Ok(RepairAction::RepeatOnly(jobs)),
             RepairRequest::RepeatRest => self.repeat_of_rest(),
+            RepairRequest::Guarded(repeat, _) => self.action_for(run, *repeat, author),
             RepairRequest::MarkDone { steps, reason, values } => {
                 let jobs = self.steps_to_mark(run, steps)?;
                 Ok(RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values })

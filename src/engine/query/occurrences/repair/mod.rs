@@ -13,6 +13,7 @@
 //! - `action` turns the request into an action. `draft` finds its flow, and selects the steps.
 //! - `checks` has the refusals that protect work, and `values` those about parameters.
 //! - `past` rebuilds the parts and values of a forgotten flow. `request_keys` finds the idempotency keys that a timer keeps.
+//! - `guards` has the refusals that only a repeat with `guards` gets.
 //! - `notes` lists the steps and values that may surprise the user. They refuse nothing.
 //!
 //! In the examples, `extract`, `load` and `mail` are the steps of one flow, in this order.
@@ -22,6 +23,7 @@ mod checks;
 mod choice;
 mod doubts;
 mod draft;
+mod guards;
 mod notes;
 mod past;
 mod plan;
@@ -38,6 +40,7 @@ pub use chrono_flow_ledger::QueuedRepair;
 pub use doubts::{Context, Later};
 use draft::Source;
 pub use draft::new_flow_id;
+pub use guards::Guard;
 pub use plan::{Objection, RepairPlan};
 pub use planner::{Planner, id_of_split_time};
 pub use work_left::{Decision, Wish, WorkLeft};

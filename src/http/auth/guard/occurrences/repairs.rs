@@ -32,16 +32,15 @@ impl OccurrenceGuard<'_> {
         }
 
         let AllowedRepair { plan, own: before } = self.allow_repair(run, request, &requester).await?;
-        let Repaired { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by } =
-            engine.repair(plan, requester).await.map_err(|error| self.for_flows().show_error(error))?;
-        let occurrence = match self.show_occurrences(vec![occurrence]).pop() {
+        let repaired = engine.repair(plan, requester).await.map_err(|error| self.for_flows().show_error(error))?;
+        let occurrence = match self.show_occurrences(vec![repaired.occurrence]).pop() {
             Some(root) => root,
             // The repair has begun, so a failure to read it must not look like a refusal.
             None => {
                 self.occurrences_with(run).await.unwrap_or_default().into_iter().find(|it| it.job_id == before.job_id).unwrap_or(before)
             }
         };
-        Ok(Repaired { occurrence, flow_id, stale, paused, reused, defaulted, old_defaults, undone_by })
+        Ok(Repaired { occurrence, ..repaired })
     }
 
     /// The plan that `repair` would follow now, without its command. Its `root` is the occurrence of the run's own job.
@@ -74,11 +73,7 @@ impl OccurrenceGuard<'_> {
         self.for_flows().need_current().await?;
         let job = self.run_seen(run).await?.job_id;
         self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
-        let steps = match request {
-            RepairRequest::Repeat | RepairRequest::RepeatRest => &[][..],
-            RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
-        };
-        steps.iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;
+        request.steps().iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;
         // The check of the values would confirm a guess of a later step's parameter.
         if matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty()) {
             self.for_flows().need_flow(job, Permit::Operate).await?;

@@ -5,32 +5,31 @@ use serde_json::json;
 use crate::api::{Api, Ask};
 use crate::cli::Format;
 use crate::commands::runs::describe::occurrence_line;
-use crate::commands::runs::flows::{advice, output};
+use crate::commands::runs::flows::output;
 use crate::commands::runs::member::Flow;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
-use crate::screen::{Screen, note};
+use crate::screen::{Screen, note, warn};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
-use chrono_flow_api::views::summaries::RepairedSummary;
+use chrono_flow_api::views::summaries::{RepairNotes, RepairedSummary};
 use chrono_flow_model::RunId;
-
-use super::repeat::first_run;
 
 pub(super) enum Request {
     Repeat(RepeatRun),
     MarkDone(MarkDone),
 }
 
-pub(super) fn send(api: &Api, screen: &Screen, id: &str, request: Request, wait: bool) -> Outcome {
+pub(super) fn send(api: &Api, screen: &Screen, id: &str, request: &Request, wait: bool) -> Outcome {
     // The wait must tell the runs of this repair from those that the flow had before.
     let before = if wait { flow_that_counts(api, id) } else { None };
-    let ask = match &request {
+    let ask = match request {
         Request::Repeat(body) => Ask::send("POST", format!("/runs/{id}/repeat"), Some(json!(body))),
         Request::MarkDone(body) => Ask::send("POST", format!("/runs/{id}/mark-done"), Some(json!(body))),
     };
     let answer = api.call(&ask.idempotent()).map_err(Failure::or_server_is_older)?;
     let repaired: RepairedSummary = answer.read()?;
-    show_notes(&request, &repaired);
+    warn_of_doubts(answer.read()?);
+    show_notes(request, &repaired);
     if wait {
         return wait_for_end(api, screen, &repaired, before.as_ref());
     }
@@ -54,6 +53,15 @@ fn flow_that_counts(api: &Api, id: &str) -> Option<Flow> {
     waiting::read(api, &format!("/runs/{}/flow", occurrence.run_id))
 }
 
+/// For the answer to a resume, a repeat or a mark. The work has begun, so the ways out of a doubt come too late.
+pub fn warn_of_doubts(RepairNotes { doubts, warnings }: RepairNotes) {
+    match doubts {
+        Some(doubts) => warn(&Vec::from_iter(doubts.into_iter().map(|doubt| doubt.text))),
+        None => note("warning: the server could not check whether this work was lost, done in another way, or taken back"),
+    }
+    warn(&warnings);
+}
+
 fn show_notes(request: &Request, repaired: &RepairedSummary) {
     let RepairedSummary { occurrence, stale, paused, reused, defaulted, old_defaults, undone_by, flow_id: _ } = repaired;
     if !stale.is_empty() {
@@ -74,7 +82,9 @@ fn show_notes(request: &Request, repaired: &RepairedSummary) {
     warn_of_old_defaults(old_defaults);
     if !undone_by.is_empty() {
         let names = undone_by.join(", ");
-        note(format_args!("warning: {names} may have undone steps that don't run again. {}", advice::if_undone(occurrence.run_id)));
+        // A guard refuses the repeat of a failed run whose work is done, so this names the run that counts.
+        let remedy = format!("Only if so, repeat all when this repair has ended: chrono-flow run repeat {}", occurrence.run_id);
+        note(format_args!("warning: {names} may have undone steps that don't run again. {remedy}"));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
@@ -94,6 +104,6 @@ fn wait_for_end(api: &Api, screen: &Screen, repaired: &RepairedSummary, before: 
     note(format_args!("the repair of `{}` for {} has begun", occurrence.job_name, screen.when(occurrence.due_at)));
     // A repair that never starts a command does not count for the occurrence, so this follows its own flow.
     let flow: Flow = api.get(format!("/runs/{}/flow", repaired.flow_id))?.read()?;
-    let member = first_run(&flow).unwrap_or(occurrence.run_id);
+    let member = flow.first_run().unwrap_or(occurrence.run_id);
     output::wait_for_flow(api, screen, &member.to_string(), before)
 }

@@ -1,16 +1,13 @@
-//! Finds the run to repair, from the id of a run or the name of a job.
+//! Finds the run to repeat or to mark, from the id of a run or the name of a job.
 
 use crate::api::Api;
 use crate::commands::find_job::Found;
 use crate::commands::runs::find::{Meant, Which, meant};
+use crate::commands::runs::repair::advice::{newest_due_time, newest_occurrences_path};
 use crate::failure::Failure;
 use crate::screen::Screen;
-use chrono_flow_api::parameters::LIMIT;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
-use chrono_flow_model::{Cause, OccurrenceResult};
-
-/// The newest time of the schedule is sought among this many occurrences.
-const COMPARED_MAX: u32 = 100;
+use chrono_flow_model::OccurrenceResult;
 
 /// Returns the id of the run.
 pub(super) fn look_up(api: &Api, screen: &Screen, typed: &str) -> Result<String, Failure> {
@@ -23,10 +20,13 @@ pub(super) fn look_up(api: &Api, screen: &Screen, typed: &str) -> Result<String,
 /// A job means its last occurrence, and not its last run. If a step had no run last night, that would be the one of an earlier day.
 fn run_of_last_occurrence(api: &Api, screen: &Screen, found: &Found) -> Result<String, Failure> {
     let last = found.last_occurrence(api).map_err(Failure::or_server_is_older)?;
-    let newest_first: Vec<OccurrenceSummary> = api.get(format!("/jobs/{}/occurrences?{LIMIT}={COMPARED_MAX}", found.job.id))?.read()?;
+    let newest_first: Vec<OccurrenceSummary> = api.get(newest_occurrences_path(found.job.id))?.read()?;
+    // Tuesday was skipped, so the last occurrence is Monday. Or a manual run came after Tuesday. The user then probably means Tuesday,
+    // and a repeat of the other would do work twice.
     if let Some(done) = &last
         && done.result == OccurrenceResult::Done
-        && let Some(undone) = undone_time_of_schedule(&newest_first)
+        && let Some(undone) = newest_due_time(&newest_first)
+        && undone.result != OccurrenceResult::Done
     {
         let name = |work: &OccurrenceSummary| format!("run {} for {} is {}", work.run_id, screen.when(work.due_at), work.result);
         return Err(Failure::Usage(format!("{} can mean two times: {}, and {}. Name the run", found.shown(), name(done), name(undone))));
@@ -41,13 +41,4 @@ fn run_of_last_occurrence(api: &Api, screen: &Screen, found: &Found) -> Result<S
         return Err(Failure::Failed(format!("{} has no run for {}. That of its root is {}", found.shown(), last.due_at, run.id)));
     }
     Ok(run.id.to_string())
-}
-
-/// The newest time of the schedule, if it is not done. The last occurrence can be done all the same: Tuesday was skipped, so that is
-/// Monday, or a manual run came after Tuesday. The user then probably means Tuesday, and a repeat of the other would do work twice.
-fn undone_time_of_schedule(newest_first: &[OccurrenceSummary]) -> Option<&OccurrenceSummary> {
-    // A day that a calendar closes has no work.
-    let is_closed = |work: &OccurrenceSummary| work.cause.as_ref().is_some_and(|cause| *cause == Cause::Calendar);
-    let newest = newest_first.iter().find(|work| !work.is_manual && !is_closed(work))?;
-    if newest.result == OccurrenceResult::Done { None } else { Some(newest) }
 }

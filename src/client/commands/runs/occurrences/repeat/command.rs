@@ -1,0 +1,62 @@
+//! Makes the request for a repeat or a mark. A repeat asks for the guards of the server.
+
+use crate::api::Api;
+use crate::commands::find_job::Found;
+use crate::commands::runs::member::Flow;
+use crate::commands::runs::start::read_pairs;
+use crate::commands::runs::waiting;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
+use chrono_flow_model::occurrences::repair::{ALLOW_REPAIRED_FIELD, RepeatGuards};
+use chrono_flow_model::{ErrorCode, OccurrenceResult, RunId, RunState};
+
+use super::look_up::look_up;
+use super::send::{Request, send};
+
+pub fn repeat(api: &Api, screen: &Screen, typed: &str, mut asked: RepeatRun, unknown: bool, wait: bool) -> Outcome {
+    let id = look_up(api, screen, typed)?;
+    // The user can name a step in any way that finds a job, such as by its id. The API takes only its name.
+    for step in [&mut asked.from, &mut asked.only].into_iter().flatten() {
+        *step = Found::look_up(api, step)?.job.spec.name;
+    }
+    let send_with = |guards| send(api, screen, &id, &Request::Repeat(RepeatRun { guards, ..asked.clone() }), wait);
+
+    match send_with(Some(RepeatGuards { allow_unknown: unknown, allow_repaired: false })) {
+        Err(failure) if failure.is_about(ALLOW_REPAIRED_FIELD) => {
+            // The user may be the second reader of an alert, or may want the work once more.
+            note("warning: a repair has done this work already. A repeat does it once more");
+            if screen.can_ask() && screen.asks_terminal() && !screen.ask_terminal("Repeat it?") {
+                return Err(Failure::Failed("nothing was started".into()));
+            }
+            send_with(Some(RepeatGuards { allow_unknown: unknown, allow_repaired: true }))
+        }
+        Err(failure) if failure.is(ErrorCode::UnknownField) => {
+            if !unknown && may_need_guards(api, &id) {
+                let cause = "this work may be done, and the server is too old to check that";
+                return Err(Failure::Failed(format!("{cause}. Upgrade it, or check the work and add --unknown")));
+            }
+            send_with(None)
+        }
+        outcome => outcome,
+    }
+}
+
+/// For a server of release 4, which has no guards: whether the record shows any sign that a repeat would do work twice.
+fn may_need_guards(api: &Api, id: &str) -> bool {
+    let flow: Option<Flow> = waiting::read(api, &format!("/runs/{id}/flow"));
+    let mut parts = flow.iter().flat_map(|flow| &flow.steps).flat_map(|step| &step.parts);
+    if parts.any(|part| part.state.as_ref().is_some_and(|state| *state == RunState::Lost)) {
+        return true;
+    }
+    let root = flow.as_ref().and_then(Flow::first_run).or(id.parse().ok().map(RunId));
+    let Some(work) = root.and_then(|root| waiting::occurrence(api, root)) else { return false };
+    let is_repaired = work.result == OccurrenceResult::Done && work.is_repaired;
+    is_repaired || work.may_be_repaired || work.redone_by.is_some() || work.result == OccurrenceResult::Unknown
+}
+
+pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
+    let mark = MarkDone { reason, values: read_pairs("--value", values)? };
+    let id = look_up(api, screen, typed)?;
+    send(api, screen, &id, &Request::MarkDone(mark), wait)
+}
