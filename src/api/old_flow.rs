@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use chrono_flow_model::text::lists::some_of;
-use chrono_flow_model::{Flow, JobFlow, JobId, RunState, Stage, Step, StepEdge, Trigger, Verdict};
+use chrono_flow_model::{Flow, JobFlow, JobId, On, RunState, Stage, Step, StepEdge, Trigger, Verdict};
 
 /// A flow that keeps its edges, and the work that has succeeded.
 pub struct OldFlow<'a> {
@@ -72,6 +72,11 @@ impl OldFlow<'_> {
                 warnings
                     .push(format!("An edit has added {names} to `{name}`. No earlier step has written a value, so it gets the default."));
             }
+            // `extract` has failed, its fallback `use-cache` has succeeded, and `load-cache` after that has failed.
+            if keeps_own_work && has_work_left(step) && self.with_ancestors(number).any(has_handled_failure) {
+                warnings
+                    .push(format!("`{name}` follows a step for the failure of another one. It runs even if that failure is now mended."));
+            }
             if !keeps_own_work || !is_half_done(step) {
                 continue;
             }
@@ -122,6 +127,10 @@ fn edges_from(root: JobId, steps: &[(Option<JobId>, &[StepEdge])]) -> BTreeSet<E
 /// Whether some parts of a fan-out have succeeded, and others have not.
 pub fn is_half_done(step: &Step) -> bool {
     step.state != Some(RunState::Succeeded) && step.parts.iter().any(|part| part.state == Some(RunState::Succeeded))
+}
+
+fn has_handled_failure(step: &Step) -> bool {
+    step.state == Some(RunState::Succeeded) && step.after.iter().any(|edge| edge.on == On::Failure)
 }
 
 /// False for a step without a run, or whose run the reader may not see.

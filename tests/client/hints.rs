@@ -13,27 +13,17 @@ fn advice(teams: &Teams) -> [String; 2] {
 }
 
 #[test]
-fn a_plain_resume_is_advised_only_while_the_worker_of_the_flow_takes_runs() {
-    let teams = Teams::start();
-    let shell = teams.admin().shell;
-    teams.server.api().create(json!({"name": "root", "command": "true", "same_worker": true}));
-    create(&shell, "step --after root", "false");
-    shell.fails(1, &words("job run root --flow --wait"));
-    advice(&teams).iter().for_each(|text| has(text, &["did not succeed: "]));
-    shell.ok(&words("worker drain standalone"));
-    advice(&teams).iter().for_each(|text| has(text, &["`same_worker`", "--from root"]));
-}
-
-#[test]
-fn a_plain_resume_is_advised_only_after_the_rule_accepts_the_value() {
+fn the_advised_repair_succeeds_once_the_rule_accepts_the_value() {
     let teams = Teams::start();
     let admin = teams.admin();
     create(&admin.shell, "root", r#"echo N=many > "$CHRONO_FLOW_VALUES""#);
     teams.server.api().create(json!({"name": "step", "after": ["root"], "command": "true", "parameters": {"N": {"type": "integer"}}}));
-    has(&admin.shell.fails(1, &words("job run root --flow --wait")), &["--from STEP"]);
-    advice(&teams).iter().for_each(|text| has(text, &["refuse its parameter `N` again", "--from STEP"]));
+    has(&admin.shell.fails(1, &words("job run root --flow --wait")), &["`N`"]);
+    let repair = format!("repair root --run {}", admin.shell.json(&words("run show root"))["id"].as_str().unwrap());
+    advice(&teams).iter().for_each(|text| has(text, &[&repair]));
+    has(&admin.shell.fails(1, &words(&format!("{repair} --wait"))), &["`N`"]);
     admin.send("PATCH", "/jobs/2", json!({"parameters": {"N": {"type": "text"}}})).expect(200);
-    advice(&teams).iter().for_each(|text| has(text, &["did not succeed: "]));
+    admin.shell.ok(&words(&format!("{repair} --wait")));
 }
 
 #[test]
@@ -44,7 +34,7 @@ fn a_runner_is_not_sent_to_a_repair() {
         let shell = teams.caller(&[(role, "a")]).shell;
         shell.fails(1, &words("job run a/job --wait"));
         let run = shell.json(&words("run show a/job"));
-        assert_eq!(shell.fails(1, &words("run again a/job --wait")).contains("run repeat"), may_repair);
+        assert_eq!(shell.fails(1, &words("run again a/job --wait")).contains("chrono-flow repair"), may_repair);
         let why = shell.ok(&["why", "a/job", run["scheduled_at"].as_str().unwrap()]);
         assert_eq!(why.contains("role `operator`"), !may_repair, "{why}");
     }

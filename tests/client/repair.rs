@@ -151,7 +151,7 @@ fn a_new_run_says_that_it_leaves_the_newest_due_time_undone() {
     let teams = Teams::start();
     let shell = teams.admin().shell;
     let mended = teams.place.path("mended");
-    create(&shell, "bill --at 2s --parameter WHO=all", &format!("[ -e {} ]", mended.display()));
+    create(&shell, "bill --at 8s --parameter WHO=all", &format!("[ -e {} ]", mended.display()));
     eventually("its time has failed", || (results(&shell, "bill") == ["failed"]).then_some(()));
     let failed = shell.json(&words("job history bill"))[0].clone();
 

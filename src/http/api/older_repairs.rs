@@ -15,7 +15,7 @@ use chrono_flow_model::{Flow, JobFlow, JobId, RepairRequest, RunId, RunState};
 use super::lookup::history;
 
 /// A resume must work without the database, so it does not wait longer for its doubts.
-const WAIT_MAX: Duration = Duration::from_secs(3);
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Notes {

@@ -10,7 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
-use chrono_flow_api::cautions::{flow_still_open, still_waiting};
+use chrono_flow_api::manual_runs::{flow_still_open, still_waiting};
 use chrono_flow_interface::OccurrenceQuery;
 use chrono_flow_model::{
     BackfillRequest, DeadlineState, Flow, Occurrence, OccurrenceResult, Only, Overlap, Run, RunId, RunState, Trigger, limits,

@@ -1,7 +1,6 @@
 //! Says whether a repair may begin (PROTOCOL I9, K4). `check_repair` has the order of the rules, and the first that objects decides.
 //!
-//! A plan shows a refusal only if `obstacle_to` lets it through. `api::cautions` and `http::why` advise repairs, and must not advise one
-//! that is refused here.
+//! A plan shows a refusal only if `obstacle_to` lets it through.
 
 use crate::command::{Repair, RepairAction, Unfit};
 use crate::groups::Group;

@@ -62,17 +62,6 @@ impl Flow {
     pub fn has_run_final_step(&self) -> bool {
         self.steps.iter().any(|step| Stage::of(&step.after).is_final() && step.was_tried())
     }
-
-    /// A failed fan-out whose step with `on: failure` has run. That may have undone its good parts, which a plain resume would keep.
-    #[doc(hidden)]
-    pub fn rolled_back_fan_out(&self) -> Option<&Step> {
-        // A hidden step has a state, but no run.
-        let has_run = |step: &&Step| step.was_tried() || step.state.is_some_and(|state| state.is_failure() || state == RunState::Succeeded);
-        let edges = self.steps.iter().filter(has_run).flat_map(|step| &step.after);
-        let mut parents = edges.filter(|edge| edge.on == On::Failure).filter_map(|edge| self.steps.get(edge.step as usize));
-        let success = Some(RunState::Succeeded);
-        parents.find(|step| step.state != success && step.parts.iter().any(|part| part.state == success))
-    }
 }
 
 impl Step {

@@ -1,4 +1,4 @@
-//! A repair that keeps work warns of its surprises, and the advice names one that the server accepts.
+//! A resume or a repeat that keeps work warns of its surprises, and the advice names a repair that the server accepts.
 
 use serde_json::json;
 
@@ -7,18 +7,14 @@ use super::site::{Site, assert_has, not_done, past_days};
 use crate::inbox::Manner;
 use crate::server::eventually;
 
+const EDITED: &str = "goes on with its old steps and edges";
+
 /// Lets these commands fail for one run of the flow of `list`. Returns its due time, and the run of `list`.
 pub fn fail(site: &Site, commands: &[&str]) -> (i64, String) {
     commands.iter().for_each(|command| site.set(command, "fail"));
     let due = site.run_to("list", "failed");
     commands.iter().for_each(|command| site.clear(command, "fail"));
     (due, site.run_id("list", due))
-}
-
-#[track_caller]
-pub fn assert_all_warn(site: &Site, due: i64, warning: &str) {
-    let run = site.run_id("list", due);
-    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
 }
 
 /// The page with the plan of a repair.
@@ -35,8 +31,7 @@ fn a_failed_step_may_bring_other_values_than_parts_have_had() {
     const WARNING: &str = "may write other values";
     let site = Site::new("{name: list}\n{name: sum, after: [{job: list, on: done}], fan_out: {shards: 2}, parameters: {WHO: all}}");
     for (how, warns) in [("resume", true), ("repeat --rest", true), ("resume --from list", false)] {
-        let (due, run) = fail(&site, &["list", "sum.1"]);
-        assert_all_warn(&site, due, WARNING);
+        let (_, run) = fail(&site, &["list", "sum.1"]);
         assert_eq!(repair(&site, how, &run).contains(WARNING), warns, "{how}");
     }
 }
@@ -50,8 +45,7 @@ fn the_step_after_a_fallback_would_run_without_its_cause() {
          {name: spare, after: [{job: load, on: failure}]}
          {name: send, after: [spare], parameters: {WHO: null}}",
     );
-    let (due, run) = fail(&site, &["load", "send"]);
-    assert_all_warn(&site, due, WARNING);
+    let (_, run) = fail(&site, &["load", "send"]);
     assert!(!repair(&site, "repeat --from load", &run).contains(WARNING));
     assert_eq!(site.started("send").len(), 1);
 
@@ -60,7 +54,7 @@ fn the_step_after_a_fallback_would_run_without_its_cause() {
 
     let (_, run) = fail(&site, &["load"]);
     let said = repair(&site, "resume", &run);
-    assert!(said.contains("spare may have undone work that does not run again: list") && !said.contains(WARNING), "{said}");
+    assert!(!said.contains("may have undone") && !said.contains(WARNING), "`spare` concerns only `load`, which runs again: {said}");
     // `job run` would roll back today's work.
     assert!(said.contains("run repeat RUN --only JOB") && !said.contains("job run"), "{said}");
 }
@@ -68,24 +62,22 @@ fn the_step_after_a_fallback_would_run_without_its_cause() {
 #[test]
 fn an_edit_has_added_a_step_or_ended_a_fan_out() {
     let site = Site::new("{name: list}\n{name: sum, after: [list], fan_out: {shards: 2}}");
-    let (due, run) = fail(&site, &["sum.1"]);
-    assert!(!site.client().ok(&format!("flow show {run} 2>&1")).contains("warning"));
+    let [(_, unedited), (_, run)] = [(); 2].map(|()| fail(&site, &["sum.1"]));
+    assert!(!repair(&site, "resume", &unedited).contains(EDITED));
     site.add("{name: gate, after: [list]}");
     site.patch("sum", json!({"fan_out": null}));
-    let warnings = ["only a whole repeat runs the newer steps", "no longer fans out"];
-    warnings.iter().for_each(|warning| assert_all_warn(&site, due, warning));
+    let warnings = [EDITED, "no longer fans out"];
     let said = repair(&site, "resume", &run);
     warnings.iter().for_each(|warning| assert_has(&said, warning));
 }
 
 #[test]
 fn an_edit_has_added_an_edge_between_two_steps() {
-    const WARNING: &str = "only in a whole repeat does";
+    const WARNING: &str = EDITED;
     let site = Site::new("{name: list}\n{name: load, after: [list]}\n{name: send, after: [list]}");
-    let [(due, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["load", "send"]));
+    let [(_, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["load", "send"]));
     site.patch("send", json!({"after": ["load"]}));
     assert_has(plan_page(&site, &first), "Run</dt><dd><bdi>load</bdi>, <bdi>send</bdi></dd>");
-    assert_all_warn(&site, due, WARNING);
     assert_has(repair(&site, "resume", &first), WARNING);
     assert_has(site.client().ok(&format!("run repeat {second} --from send 2>&1")), WARNING);
     assert!(!repair(&site, "repeat", &third).contains(WARNING));
@@ -93,13 +85,12 @@ fn an_edit_has_added_an_edge_between_two_steps() {
 
 #[test]
 fn an_edit_has_moved_a_step_to_another_flow() {
-    const WARNING: &str = "has left this flow";
+    const WARNING: &str = EDITED;
     let site = Site::new("{name: list}\n{name: check}\n{name: send, after: [list]}");
     for change in [json!({"after": ["check"]}), json!({"after": [], "schedule": "@yearly"})] {
         site.patch("send", json!({"after": ["list"], "schedule": null}));
-        let (due, run) = fail(&site, &["send"]);
+        let (_, run) = fail(&site, &["send"]);
         site.patch("send", change);
-        assert_all_warn(&site, due, WARNING);
         assert!(!plan_page(&site, &run).contains("<bdi>send<"), "a repair follows the edges of today");
         assert_has(repair(&site, "resume", &run), WARNING);
     }
@@ -141,8 +132,10 @@ fn the_advice_names_the_runs_that_its_commands_need() {
     let (due, root) = fail(&site, &["load"]);
     let failed = site.run_id("load", due);
     assert_has(&site.why("list", due)["advice"], &format!("run logs {failed}"));
-    assert_has(repair(&site, "resume", &failed), &format!("has ended: chrono-flow run repeat {root}"));
-    repair(&site, "repeat", &root);
+    let command = format!("repair list --run {root}");
+    assert_has(site.client().ok(&format!("flow show {failed} 2>&1")), &command);
+    paste_twice(&site, &command);
+    assert_eq!(["list", "load"].map(|step| site.done(step)), [[due]; 2]);
 }
 
 #[test]
@@ -190,7 +183,7 @@ fn after_a_restore_why_advises_a_repair_that_gets_its_values() {
 
 #[test]
 fn each_way_to_a_repair_warns_of_a_lost_step() {
-    const WARNING: &str = "was lost, and may be done";
+    const WARNING: &str = "may still run, or have finished";
     let mut site = Site::new("{name: list}\n{name: pay, after: [list]}");
     let due = past_days(&site, "list", 1)[0];
     site.set("pay", "hold");
@@ -203,7 +196,7 @@ fn each_way_to_a_repair_warns_of_a_lost_step() {
     site.ends("list", due, "failed lost");
 
     let run = site.run_id("list", due);
-    assert_all_warn(&site, due, WARNING);
+    site.client().fails(&format!("repair list --run {run}"), WARNING);
     assert_has(plan_page(&site, &run), "may still run");
     let preview = || site.ask_backfill("list", &[due], json!({"only": "failed", "dry_run": true}), 200)["warnings"].to_string();
     eventually("the backfill has ended", || site.list("/backfills").pop().filter(|it| !it["ended_at"].is_null()));

@@ -177,7 +177,7 @@ fn the_repair_of_one_step_leaves_the_doubt_about_another() {
     site.client().fails("run repeat pay --only x --unknown --wait", "occurrence: failed");
     set_soon(&site, &site.path("z"), "z");
     assert_has(&site.hears("ops", &["z overdue"])["text"], "is from a backup");
-    site.client().fails("run resume pay --wait", "results are from a backup");
+    site.client().fails("run resume pay --wait", "its result is from a backup");
 }
 
 #[test]

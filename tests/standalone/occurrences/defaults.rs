@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::cautions::{assert_all_warn, fail, repair};
+use super::cautions::{fail, repair};
 use super::site::{Site, assert_has, past_days};
 use crate::server::eventually;
 
@@ -48,7 +48,6 @@ fn the_old_defaults_outlast_failed_repairs_and_the_end_of_the_flow() {
         site.ends("list", due, "failed");
     }
     site.clear("sum.1", "fail");
-    assert_all_warn(&site, due, OF_RESUME);
     repair(&site, "repeat --rest", &site.run_id("list", due));
     assert_eq!(last_values(&site), ["ann", "bob", "bob", "cat"]);
 
@@ -81,7 +80,6 @@ fn an_edit_while_a_fan_out_runs_does_not_reach_the_repeat_of_its_failed_part() {
     site.clear("sum.0", "hold");
     site.ends("list", due, "failed");
     site.clear("sum.1", "fail");
-    assert_all_warn(&site, due, OF_RESUME);
     repair(&site, "repeat --rest", &site.run_id("list", due));
     assert_eq!(last_values(&site), ["ann", "bob", "bob", "cat"]);
 }
@@ -132,14 +130,13 @@ fn a_written_value_is_no_default() {
 #[test]
 fn a_resume_gets_the_new_default_and_warns() {
     let site = Site::new(FLOW);
-    let (due, run) = fail(&site, &["send"]);
+    let [(_, first), (_, run)] = [(); 2].map(|()| fail(&site, &["send"]));
     site.patch("send", json!({"description": "edited"}));
-    assert!(!site.client().ok(&format!("flow show {run} 2>&1")).contains(OF_RESUME));
+    assert!(!repair(&site, "resume", &first).contains(OF_RESUME));
 
     assert_has(set_default(&site, "send", "new"), "default_changed");
-    assert_all_warn(&site, due, OF_RESUME);
     assert_has(repair(&site, "resume", &run), OF_RESUME);
-    assert_eq!(site.notes("send"), ["new"]);
+    assert_eq!(site.notes("send"), ["cat", "new"]);
     assert!(!set_default(&site, "send", "newer").contains("default_changed"));
 }
 
@@ -157,10 +154,9 @@ fn a_renamed_parameter_lacks_the_value_of_an_earlier_step() {
     const WARNING: &str = "No earlier step has written a value";
     let site = Site::new("{name: list}\n{name: send, after: [list], parameters: {OLD: all}}");
     site.set_values("list", "OLD=ann");
-    let [(due, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["send"]));
+    let [(_, first), (_, second), (_, third)] = [(); 3].map(|()| fail(&site, &["send"]));
     site.set_values("list", "WHO=ann");
     site.patch("send", json!({"parameters": {"WHO": "all"}}));
-    assert_all_warn(&site, due, WARNING);
     assert_has(repair(&site, "resume", &first), WARNING);
     assert_has(repair(&site, "repeat --from send", &second), "later steps get the defaults");
     assert!(!repair(&site, "resume --from list", &third).contains(WARNING));

@@ -14,10 +14,9 @@ fn after_the_roll_back_of_a_fan_out_all_advice_runs_all_its_parts() {
     let due = site.run_to("sum", "failed");
     site.clear("sum.1", "fail");
     let run = site.run_id("sum", due);
-    let command = format!("run resume {run} --from sum");
     site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], ""), "may have undone");
     let from_start = advised(&site.why("sum", due)["advice"], "--from sum");
-    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &format!("repair sum --run {run}"));
     assert_has(plan_page(&site, &run), "Repair from <bdi>sum<");
 
     paste_twice(&site, &from_start);
@@ -226,9 +225,9 @@ fn each_repair_of_a_fan_out_names_the_parts_that_it_may_do_twice() {
     site.ends("pay", due, "failed");
 
     let run = site.run_id("pay", due);
-    let warning = "the lost work of pay, which may be done: part 1";
+    let warning = "`pay` was lost with";
     assert_has(&site.why("pay", due)["advice"], "`pay` was lost with");
-    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), warning);
+    site.client().fails(&format!("repair pay --run {run}"), warning);
     assert_has(plan_page(&site, &run), "may still run");
     site.client().fails(&format!("run repeat {run} --rest"), "add --unknown");
     site.clear("pay.1", "hold");

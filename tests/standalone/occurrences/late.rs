@@ -47,8 +47,8 @@ fn a_late_success_is_not_repeated_unless_it_was_rolled_back() {
     site.ends("c/sum", sum, "failed");
     site.hears("ops", &["a/pay failure"]);
 
-    assert_has(warnings(&site, "run resume a/pay"), "a/pay was given up, but may have succeeded or still be running on w1");
-    assert_has(warnings(&site, "run resume c/sum"), "the parts of c/sum that have succeeded don't run again, although c/undo has run");
+    assert_has(warnings(&site, "run resume a/pay"), "`a/pay` was lost with the worker w1, so its command may still run");
+    assert_has(warnings(&site, "run resume c/sum"), "`c/undo` has run, and may have undone work");
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
     site.ends("a/pay", pay, "done");
     site.hears("ops", &["a/pay recovery"]);
@@ -149,7 +149,7 @@ fn the_recovery_of_a_late_step_says_that_its_flow_is_stuck() {
 }
 
 #[test]
-fn a_resume_names_the_parts_that_succeeded_after_the_final_step() {
+fn a_resume_says_that_it_repeats_the_parts_that_succeeded_before_and_after_the_final_step() {
     let site = Site::new("{name: sum, fan_out: {shards: 2}}\n{name: tidy, after: [{job: sum, on: flow_end}]}");
     let worker = site.start_worker();
     site.patch("sum", json!({"worker_selector": {"worker": "w1"}, "lost_after_s": 1}));
@@ -167,5 +167,5 @@ fn a_resume_names_the_parts_that_succeeded_after_the_final_step() {
     site.ends("sum", due, "failed");
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
     succeeds(1);
-    assert_has(warnings(&site, "run resume sum --from sum"), "runs it again: part 1 of sum");
+    assert_has(warnings(&site, "run resume sum --from sum"), "all parts of sum run again, also those that had succeeded");
 }

@@ -115,8 +115,7 @@ fn a_resume_warns_of_a_step_that_was_run_by_hand() {
     let site = Site::new("{name: list}\n{name: pay, after: [list]}");
     let (_, run) = fail(&site, "list", "pay");
     site.run_to("pay", "done");
-    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), WARNING);
-    assert_has(site.client().ok(&format!("run resume {run} --wait 2>&1")), WARNING);
+    assert_has(site.client().ok(&format!("run resume {run} --wait 2>&1")), "warning: This work may be done already: the manual run");
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn a_resume_from_a_later_step_names_the_work_that_a_final_step_may_have_undone()
         let due = site.run_to("sum", "failed");
         site.clear("sum.1", "fail");
         let said = site.client().ok(&format!("run resume {} --from {from} --wait 2>&1", site.run_id("sum", due)));
-        assert_eq!(said.contains("tidy may have undone work that does not run again: sum"), is_warned, "{said}");
+        assert_eq!(said.contains("`tidy` has run, and may have undone work"), is_warned, "{said}");
     }
 }
 
@@ -75,8 +75,9 @@ fn after_a_final_step_all_advice_keeps_the_parts_that_have_succeeded() {
     let command = format!("run repeat {run} --rest");
     site.client().fails(&advised(&site.messages("ops", 1)[0]["data"]["text"], ""), "`tidy` has run");
     assert_has(&site.why("pay", due)["advice"], "`tidy` has run");
-    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &command);
-    site.client().fails(&format!("run resume {run}"), &command);
+    let repair = format!("repair pay --run {run}");
+    assert_has(site.client().ok(&format!("flow show {run} 2>&1")), &repair);
+    site.client().fails(&format!("run resume {run}"), &repair);
     for part in ["<code>tidy</code> has run", "Repair from <bdi>pay<", "Run anyway…"] {
         assert_has(plan_page(&site, &run), part);
     }

@@ -11,7 +11,7 @@ use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
 use crate::times;
-use chrono_flow_api::cautions::{flow_still_open, still_waiting};
+use chrono_flow_api::manual_runs::{flow_still_open, still_waiting};
 use chrono_flow_api::parameters::{LIMIT, RESULT, STATE};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;

@@ -1,4 +1,4 @@
-//! Warns that a manual run is no repair, and replaces no other work of its job.
+//! Warns that a manual run is no repair, and replaces no other work of its job. Pure.
 //!
 //! The 02:00 import has failed, and its retry waits until 03:00. Somebody runs the import by hand at 02:30, so it runs twice.
 
