@@ -129,7 +129,7 @@ fn a_doubt_stops_its_own_work_until_that_is_named_and_forced() {
     shell.ok(&words("job run extract --flow --wait -p DAY=mon"));
 
     let stopped = shell.fails(1, &words(&monday));
-    has(&stopped, &["error: ", "chrono-flow run mark-done "]);
+    has(&stopped, &["error: This work may be done already"]);
     assert_eq!(states(&serde_json::from_str(&shell.run(&words(&format!("{monday} -o json"))).out).unwrap()), ["in_doubt"]);
 
     let all = shell.run(&words("repair extract --all --wait"));
