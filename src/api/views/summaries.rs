@@ -116,7 +116,7 @@ summaries! {
     }
 
     RepairNotes of Repaired {
-        doubts: Option<Vec<DoubtSummary>>,
+        doubts: Option<Vec<String>>,
         #[serde(default)]
         warnings: Vec<String>,
     }

@@ -19,8 +19,8 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Notes {
-    /// None if the planner could not tell.
-    pub doubts: Option<Vec<Doubt>>,
+    /// Their sentences. None if the planner could not tell.
+    pub doubts: Option<Vec<String>>,
     pub warnings: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ pub async fn of_resume(context: &Context, run: RunId, from: Option<JobId>) -> No
         Some(member) => doubts(context, member.job_id, member.id, from).await,
         None => None,
     };
-    Notes { doubts, warnings }
+    Notes { doubts: doubts.map(sentences), warnings }
 }
 
 pub async fn of_repeat(context: &Context, run: RunId, asked: &RepairRequest) -> Notes {
@@ -57,7 +57,7 @@ pub async fn of_repeat(context: &Context, run: RunId, asked: &RepairRequest) -> 
     if let Some(doubts) = &mut doubts {
         doubts.retain(|doubt| doubt.code != DoubtCode::MayBeGone);
     }
-    Notes { doubts, warnings }
+    Notes { doubts: doubts.map(sentences), warnings }
 }
 
 /// A mark is the way out of a doubt, so it reports none.
@@ -87,6 +87,11 @@ async fn doubts(context: &Context, job: JobId, run: RunId, from: Option<JobId>) 
     let planning = occurrences.repairs(job, asked, context.caller.requester(None));
     let plan = tokio::time::timeout(WAIT_MAX, planning).await.ok()?.ok()?.occurrences.pop()?;
     if plan.state == RepairState::Refused && plan.doubts.is_empty() { None } else { Some(plan.doubts) }
+}
+
+/// The work begins anyway, so the ways out of a doubt would come too late.
+fn sentences(doubts: Vec<Doubt>) -> Vec<String> {
+    doubts.into_iter().map(|doubt| doubt.text).collect()
 }
 
 fn warnings_of_repeat(old: &OldFlow<'_>, asked: &RepairRequest) -> Vec<String> {

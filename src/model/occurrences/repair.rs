@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{JobId, RunId, UnixMs, Values};
 
-use super::doubt::Doubt;
 use super::occurrence::Occurrence;
 
 /// The field that a refusal names if only [`RepeatGuards::allow_repaired`] is missing.
@@ -76,9 +75,9 @@ pub struct Repaired {
     pub old_defaults: Vec<String>,
     /// The final steps that have run before, and may have undone the work of steps that this repair keeps.
     pub undone_by: Vec<String>,
-    /// The doubts that would have stopped `POST /jobs/{id}/repairs`. Absent if the server could not check that.
+    /// A sentence for each doubt that would have stopped `POST /jobs/{id}/repairs`. Absent if that was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubts: Option<Vec<Doubt>>,
+    pub doubts: Option<Vec<String>>,
     /// Other surprises, for people. Only if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

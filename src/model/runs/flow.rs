@@ -3,7 +3,6 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::occurrences::doubt::Doubt;
 use crate::{FanOut, JobId, On, Reason, Run, RunId, RunState, Stage, StepEdge, UnixMs, WorkerId};
 
 /// The jobs that edges connect with a job.
@@ -49,9 +48,9 @@ pub struct Flow {
     pub steps: Vec<Step>,
     /// The numbers of the steps that have determined the duration, from the root on.
     pub slowest_path: Vec<u32>,
-    /// Only in the response to a resume: the doubts that would have stopped a repair. Absent if the server could not check that.
+    /// Only in the response to a resume: a sentence for each doubt that would have stopped a repair. Absent if that was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubts: Option<Vec<Doubt>>,
+    pub doubts: Option<Vec<String>>,
     /// Only in the response to a resume, and only if there are any: other surprises, for people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -4,8 +4,9 @@
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
 //! - `selection`: the filters of `list` and `grep`. `waiting`: the progress of a run.
 //! - `flows`: the commands for whole flows. `member`: the place of a run in one. `occurrences`: their history, repeats and marks.
-//! - `repair`: `chrono-flow repair`. `timers`: `chrono-flow timer …`
+//! - `repair`: `chrono-flow repair`. `advice` names it in other commands. `timers`: `chrono-flow timer …`
 
+mod advice;
 mod command;
 pub mod describe;
 mod find;

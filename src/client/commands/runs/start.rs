@@ -24,10 +24,10 @@ use chrono_flow_model::{Reason, Run, RunState, WaitKind};
 /// Older work beside a manual run is sought among this many runs or occurrences.
 const OPEN_READ_MAX: usize = 20;
 
+use super::advice;
 use super::describe::ending;
 use super::flows::output;
 use super::member::{JobFlow, Member};
-use super::repair::advice;
 use super::waiting;
 
 /// Parses the values of a flag such as `--parameter`.

@@ -8,11 +8,10 @@ use uuid::Uuid;
 use crate::api::{Api, Ask};
 use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
+use crate::commands::runs::advice;
 use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
 use crate::commands::runs::member::{Flow, JobFlow, Member, Step};
-use crate::commands::runs::occurrences::repeat::warn_of_doubts;
-use crate::commands::runs::repair::advice;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
@@ -59,7 +58,7 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     let answer = api.call(&ask.idempotent()).inspect_err(|failure| explain_refusal(api, &before, failure))?;
     let now: Flow = answer.read()?;
-    warn_of_doubts(answer.read()?);
+    advice::warn_of_doubts(answer.read()?);
     note_kept_clean_ups(&before, &now);
     if is_from {
         note_repeated_parts(&before, &now);

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::api::{Api, ApiResponse, parse};
 use crate::cli::StreamName;
+use crate::commands::runs::advice;
 use crate::commands::runs::describe::{is_final, occurrence_line, summary};
 use crate::commands::runs::member::{Flow, Member, Step, state_name};
-use crate::commands::runs::repair::advice;
 use crate::commands::runs::{follow, waiting};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Watch;

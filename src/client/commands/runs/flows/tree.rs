@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::Api;
 use crate::cli::Format;
+use crate::commands::runs::advice::advise;
 use crate::commands::runs::describe::{reasons, took};
 use crate::commands::runs::member::{Flow, Part, Step, state_name};
-use crate::commands::runs::repair::advice::advise;
 use crate::failure::Failure;
 use crate::screen::{Screen, listed, or_empty};
 use crate::times;

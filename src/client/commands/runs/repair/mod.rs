@@ -1,9 +1,7 @@
 //! `chrono-flow repair`. The server selects the work, plans it and has all doubts. The client only shows that, and asks.
 //!
 //! - `command`: the steps of the command. `request` calls the route. `plan` prints its answer. `wait` follows the repairs.
-//! - `advice` names this command wherever another one meets work that is not done.
 
-pub mod advice;
 mod command;
 mod plan;
 mod request;

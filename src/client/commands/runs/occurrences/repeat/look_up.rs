@@ -2,8 +2,8 @@
 
 use crate::api::Api;
 use crate::commands::find_job::Found;
+use crate::commands::runs::advice::{newest_due_time, newest_occurrences_path};
 use crate::commands::runs::find::{Meant, Which, meant};
-use crate::commands::runs::repair::advice::{newest_due_time, newest_occurrences_path};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};

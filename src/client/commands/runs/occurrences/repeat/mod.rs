@@ -8,4 +8,4 @@ mod look_up;
 mod send;
 
 pub use command::{mark_done, repeat};
-pub use send::{warn_of_doubts, warn_of_old_defaults};
+pub use send::warn_of_old_defaults;

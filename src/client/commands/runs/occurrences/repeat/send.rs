@@ -4,14 +4,15 @@ use serde_json::json;
 
 use crate::api::{Api, Ask};
 use crate::cli::Format;
+use crate::commands::runs::advice::warn_of_doubts;
 use crate::commands::runs::describe::occurrence_line;
 use crate::commands::runs::flows::output;
 use crate::commands::runs::member::Flow;
 use crate::commands::runs::waiting;
 use crate::failure::{Failure, Outcome};
-use crate::screen::{Screen, note, warn};
+use crate::screen::{Screen, note};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
-use chrono_flow_api::views::summaries::{RepairNotes, RepairedSummary};
+use chrono_flow_api::views::summaries::RepairedSummary;
 use chrono_flow_model::RunId;
 
 pub(super) enum Request {
@@ -51,15 +52,6 @@ fn flow_that_counts(api: &Api, id: &str) -> Option<Flow> {
     let run = RunId(id.parse().ok()?);
     let occurrence = waiting::occurrence(api, run)?;
     waiting::read(api, &format!("/runs/{}/flow", occurrence.run_id))
-}
-
-/// For the answer to a resume, a repeat or a mark. The work has begun, so the ways out of a doubt come too late.
-pub fn warn_of_doubts(RepairNotes { doubts, warnings }: RepairNotes) {
-    match doubts {
-        Some(doubts) => warn(&Vec::from_iter(doubts.into_iter().map(|doubt| doubt.text))),
-        None => note("warning: the server could not check whether this work was lost, done in another way, or taken back"),
-    }
-    warn(&warnings);
 }
 
 fn show_notes(request: &Request, repaired: &RepairedSummary) {

@@ -1,12 +1,12 @@
-//! Names `repair` for work that is not done. It needs no facts about the steps: the repair reports its own doubts.
+//! Names `repair` for work that is not done, and prints the doubts of the server. It needs no facts about the steps.
 
 use crate::api::Api;
 use crate::commands::runs::member::Flow;
 use crate::commands::runs::waiting::{occurrence, read};
-use crate::screen::note;
+use crate::screen::{note, warn};
 use chrono_flow_api::parameters::LIMIT;
 use chrono_flow_api::views::rights::WhoAmI;
-use chrono_flow_api::views::summaries::{GrantSummary, OccurrenceSummary, SpecSummary};
+use chrono_flow_api::views::summaries::{GrantSummary, OccurrenceSummary, RepairNotes, SpecSummary};
 use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::{Cause, JobId, OccurrenceResult, Permit, RunId, RunState, UnixMs};
 
@@ -35,6 +35,15 @@ pub fn advise(api: &Api, flow: &Flow) {
     if has_work_left && let Some(job) = name_today(api, member.run.job_id) {
         note(repair_of(api, &job, member.run.id));
     }
+}
+
+/// For the answer to a resume, a repeat or a mark.
+pub fn warn_of_doubts(RepairNotes { doubts, warnings }: RepairNotes) {
+    match doubts {
+        Some(doubts) => warn(&doubts),
+        None => note("warning: the server could not check whether this work was lost, done in another way, or taken back"),
+    }
+    warn(&warnings);
 }
 
 /// None if the job was deleted.
