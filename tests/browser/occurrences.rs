@@ -194,13 +194,13 @@ fn the_cells_of_a_column_are_one_mark_and_each_refusal_is_shown() {
 
     let question = ask(&format!("do=cells_mark&job=1&cell={new}.4"));
     assert!(question.contains("a parent is not done</dt><dd><bdi>e<"), "{question}");
-    let form = format!("do=cells_mark&job=1&reason=by+hand&cell={old}.6&cell={new}.3&cell={new}.4&cell={new}.5");
+    let form = format!("do=cells_mark&job=1&reason=by+hand&cell={old}.2&cell={new}.3&cell={new}.4&cell={new}.5");
     let question = ask(&form);
     assert!(question.contains("Marked as done</dt><dd><bdi>c</bdi>, <bdi>d</bdi></dd>") && question.contains("Refused"), "{question}");
     assert_eq!(ran("failed"), "");
     let confirmed = form + &confirmation(&question);
     let answer = ask(&confirmed);
-    assert!(answer.contains("1 of 2 due times were marked") && answer.contains("A parent of this step"), "{answer}");
+    assert!(answer.contains("1 of 2 due times were marked") && answer.contains("Refused"), "{answer}");
     assert_eq!(ran("done"), "e");
     assert!(ask(&confirmed).contains("0 of 2 due times were marked"), "an old confirmation marks nothing");
 

@@ -117,7 +117,7 @@ fn occurrence(page: &RepairPage, it: &OccurrenceRepair, clock: &Clock) -> Markup
     let has_run = it.result.has_run() || it.result == OccurrenceResult::Open;
     html! {
         li {
-            h2 { span { @if has_run { a href={ "/ui/runs/" (it.run_id) } { (day) } } @else { (day) } " " (key(it.key.as_deref())) } (state) }
+            h2 { b { @if has_run { a href={ "/ui/runs/" (it.run_id) } { (day) } } @else { (day) } " " (key(it.key.as_deref())) } (state) }
             @match it.state {
                 RepairState::Done => { p { "There is nothing to repair." } }
                 RepairState::Open => { p { "This work or its repair is under way, so nothing more starts." } }
@@ -159,6 +159,7 @@ fn form(page: &RepairPage) -> Markup {
         return html! { p.actions { (others) } };
     }
     html! {
+        @if planned.len() > 1 { p.muted { "They wait their turn, the oldest first." } }
         form method="post" action="/ui/do" {
             input type="hidden" name="job" value=(job);
             input type="hidden" name="request_key" value=(page.request_key);
@@ -167,7 +168,6 @@ fn form(page: &RepairPage) -> Markup {
             @if let Some(step) = &asked.from { input type="hidden" name="from" value=(step); }
             @if asked.again { input type="hidden" name="again" value="true"; }
             @if asked.force { input type="hidden" name="force" value="true"; }
-            @if planned.len() > 1 { p.muted { "They wait their turn, the oldest first." } }
             p.actions {
                 button.primary name="do" value="repair" { (icon("run")) (label(asked, planned.len(), total)) }
                 (others)

@@ -15,7 +15,7 @@ use crate::pages::assets::hash;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::COLUMNS_MAX;
 use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, RepairJob, RepairState, Repairs};
-use chrono_flow_model::{ErrorCode, Job, JobId, RunId};
+use chrono_flow_model::{ErrorCode, Job, JobId, Permit, RunId};
 use chrono_flow_ui::pages::repair::{RepairPage, Visited, repair};
 
 /// They mean the same as the fields of `POST /jobs/{id}/repairs`.
@@ -98,10 +98,15 @@ fn run_ids<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<RunId>, Probl
 
 async fn plan(visit: &Visit<'_>, job: &Job, asked: RepairJob, visited: Visited) -> Answer {
     let context = visit.context;
+    if !context.caller.rights.over_job(&job.spec.name).has(Permit::Operate) {
+        return Err(Problem::forbidden(format!("this needs the role `operator` on the job `{}`", job.spec.name)));
+    }
     let dry_run = RepairJob { dry_run: true, ..asked.clone() };
     let repairs =
         match context.engine.for_occurrences().repairs(job.id, dry_run, context.caller.requester(None)).await.map_err(Problem::from) {
             Ok(repairs) => repairs,
+            // The job has not been due yet.
+            Err(problem) if problem.is(ErrorCode::NoOccurrence) => Repairs::default(),
             // If there is too much undone work, the page has the field that narrows it.
             Err(problem) if problem.is(ErrorCode::LimitReached) => {
                 return show(visit, job, &asked, &Repairs::default(), Visited::OverLimit(problem.detail), None);
