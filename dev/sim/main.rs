@@ -40,4 +40,4 @@ mod worker_link;
 mod worker_tasks;
 
 use chrono_flow_test_support::{disk, random};
-use promises::races;
+use promises::{bad_nights, races};

@@ -136,6 +136,10 @@ pub enum Check {
     OneAnswer,
     /// No repair repeats work that is done or running, unless somebody asks for that (K4).
     DoneOnce,
+    /// Unless `overlap` is `allow`, a repair waits until its job is free, the oldest goes first, and no fire is skipped for it (K8).
+    RepairTakesItsTurn,
+    /// A command that a message, a page or a doubt advises can be pasted, and finds its work.
+    AdviceWorks,
     /// A command knows its day, and `needs` waits for the work of that time (K5).
     RightDay,
     /// A worker starts a command only with values that its revision allows, and refuses no others.

@@ -41,6 +41,7 @@ impl User<'_> {
                 let me = self.with_key();
                 self.job = Some(job);
                 if choice < 98 {
+                    self.means(Ask::Resume, Ms::MIN..=self.now.0);
                     self.send("POST /jobs/{id}/repeat-timers", async move |engine| {
                         engine.repeat_timers(job, RepeatTimers { unknown: true, ..RepeatTimers::default() }, me).await
                     });

@@ -190,10 +190,13 @@ impl Sim {
     }
 
     /// Adds the answers to calls, the runs that were given up, and the gaps in the record.
-    fn complete(&self, Observer { story, requests, runs, timer_calls, .. }: &mut Observer) {
+    fn complete(&self, Observer { story, requests, runs, timer_calls, desk, .. }: &mut Observer) {
         story.calls.extend(requests.iter().filter_map(|request| request.lock().unwrap().call.take()));
         story.timer_calls.extend(timer_calls.lock().unwrap().drain(..).map(|(call, _)| call));
+        desk.add_to(story);
         let history = &self.witness.history;
+        let lost = history.lost.iter().filter_map(|run| history.rows.get(run));
+        story.losses.extend(lost.map(|(_, run)| (run.job_id.0, run.scheduled_at.0)));
         // A manual run that never began its flow is on record as one without later steps, and is repaired as such.
         let store = self.store.lock().unwrap();
         let unstarted =

@@ -154,6 +154,13 @@ pub fn add_deadlines(random: &mut Random, now: UnixMs, flow: &mut [JobSpec]) {
     }
 }
 
+/// Lets most handlers say whether they take work back.
+pub fn add_undoes(random: &mut Random, spec: &mut JobSpec) {
+    if spec.after.iter().any(|edge| matches!(edge.on, On::Failure | On::FlowFailure | On::FlowEnd)) {
+        spec.undoes = random.pick(&[None, Some(false), Some(true), Some(true)]);
+    }
+}
+
 /// Lets some jobs of a flow be idle, makes its last steps final ones, and may keep it on one worker.
 pub fn steer(random: &mut Random, flow: &mut [JobSpec]) {
     let root = flow[0].name.clone();

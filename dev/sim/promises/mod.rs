@@ -2,11 +2,14 @@
 //!
 //! - `jobs` writes random jobs, and `users` makes random calls, each by a `user`. `coverage` counts which of them have met.
 //! - `applications` sets timers and calls hooks, and `races` does so by a plan. `requests` answers HTTP jobs, and checks their retries.
+//! - `repairs` calls `repair`, and pastes the `advice` that users get. `bad_nights` does such things by a plan.
 //! - `observer` notes what users can know. `ending` lets all work end, and looks at the results. `verdict` reports findings.
 //! - `parameters` has rules, values, and its own check of them.
 //! - `policies` limits the folder, and checks each assignment. `containers` gives workers a back end, and jobs an image.
 
+mod advice;
 mod applications;
+pub mod bad_nights;
 mod containers;
 mod coverage;
 mod ending;
@@ -15,6 +18,7 @@ mod observer;
 mod parameters;
 mod policies;
 pub mod races;
+mod repairs;
 pub mod requests;
 mod user;
 mod users;
@@ -45,6 +49,8 @@ const STAYS_FROM: u64 = 100_000;
 const TIMERS_FROM: u64 = 400_000;
 /// Every fourth history from this seed on has repeats of the work that is left.
 const REST_FROM: u64 = 600_000;
+/// In each million of seeds, histories from this one on have `repair`, `undoes`, and users who paste advice.
+const REPAIRS_FROM: u64 = 700_000;
 /// `Retry-After` with a slow clock, a failure behind many missed times, and repeats: of timers with parts, and of an idle root alone.
 /// In the last, the leader's clock jumps past a deadline.
 const RARE_MEETINGS: [u64; 5] = [400_159, 400_089, 400_111, 400_124, 910_000_000];
@@ -65,6 +71,11 @@ fn has_timers(seed: u64) -> bool {
 
 fn repeats_rest(seed: u64) -> bool {
     seed >= REST_FROM && seed.is_multiple_of(4)
+}
+
+/// The large seeds among the rare histories keep their meetings.
+fn has_repairs(seed: u64) -> bool {
+    seed % 1_000_000 >= REPAIRS_FROM
 }
 
 pub fn live(seed: u64) -> Coverage {
@@ -92,7 +103,9 @@ fn history(seed: u64, storm: Storm) -> (Story, Coverage) {
         sim.now_ms = START_MS;
         sim.troubles_at_ms = START_MS + 5_000;
         sim.witness.calendars = None;
-        sim.observer.insert(Observer::default()).has_stays = seed >= STAYS_FROM;
+        let observer = sim.observer.insert(Observer::default());
+        observer.has_stays = seed >= STAYS_FROM;
+        observer.reads_advice = has_repairs(seed);
         sim.workers.iter_mut().filter(|_| seed >= containers::FROM_SEED).for_each(containers::equip);
         sim.run_until(sim.now_ms + STORM_MS).await;
         sim.end_story().await
@@ -106,7 +119,8 @@ fn the_four_promises_hold_where_all_features_meet() {
     let mut failed = Vec::new();
     let is_whole = seeds(SEEDS).count() >= SEEDS as usize;
     let later = (policies::FROM_SEED..).take(16).chain((TIMERS_FROM..).take(20)).chain((containers::FROM_SEED..).take(10));
-    for seed in seeds(SEEDS).chain(later.chain((REST_FROM..).step_by(4).take(6)).chain(RARE_MEETINGS).filter(|_| is_whole)) {
+    let later = later.chain((REST_FROM..).step_by(4).take(6)).chain((REPAIRS_FROM..).take(16));
+    for seed in seeds(SEEDS).chain(later.chain(RARE_MEETINGS).filter(|_| is_whole)) {
         match catch_unwind(|| live(seed)) {
             Ok(more) => coverage.flows.extend(more.flows),
             Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),
@@ -125,8 +139,8 @@ fn the_four_promises_hold_with_permanent_and_temporary_workers() {
 
 #[test]
 fn one_seed_gives_one_story() {
-    // The second has timers, their repeats, and containers.
-    for seed in [3, 3_967_049_159] {
+    // The second has timers, their repeats, and containers. The third has repairs.
+    for seed in [3, 3_967_049_159, REPAIRS_FROM + 1] {
         let story = || format!("{:?}", history(seed, Storm::of_environment()).0);
         assert!(story() == story(), "seed {seed}");
     }

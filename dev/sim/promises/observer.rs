@@ -18,8 +18,10 @@ use crate::guardian::Started;
 use crate::sim::Sim;
 use crate::violation::Check;
 
+use super::advice::advice_in;
 use super::jobs::CHECK;
 use super::parameters;
+use super::repairs::Desk;
 
 const SENDS_EVERY_MS: u64 = 2_000;
 
@@ -31,6 +33,11 @@ pub struct Observer {
     pub(super) story: Story,
     /// Users also make workers permanent or temporary.
     pub(super) has_stays: bool,
+    /// Users get the text of each message, and paste its command.
+    pub(super) reads_advice: bool,
+    pub(super) desk: Desk,
+    /// The messages whose text they have got.
+    read: BTreeSet<Uuid>,
     pub(super) requests: Vec<Arc<Mutex<Request>>>,
     pub(super) timer_calls: TimerCalls,
     /// The run of each command in the story.
@@ -137,8 +144,13 @@ impl Observer {
     fn watch_messages(&mut self, now: UnixMs, ledger: &Ledger) {
         for (_, message) in ledger.messages() {
             let About::Jobs { event, runs, .. } = &message.about else { continue };
+            if self.reads_advice && !message.is_open && self.read.insert(message.id) {
+                self.desk.receive(advice_in(ledger, message));
+            }
             for (_, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
-                if let Some(news) = ledger.notifications().detail(message, run).and_then(|detail| news_of(detail.remark.as_ref()?)) {
+                let detail = ledger.notifications().detail(message, run);
+                let remark = detail.and_then(|detail| detail.remark.as_ref());
+                if let Some(news) = remark.and_then(news_of) {
                     let target = message.target.to_string();
                     self.story.digests.push(Digest { at: now.0, target, job: run.job_id.0, due: run.scheduled_at.0, news });
                     continue;
@@ -150,14 +162,12 @@ impl Observer {
                     event: if is_ping { "ping" } else { event.name() }.into(),
                     job: run.job_id.0,
                     due: run.scheduled_at.0,
-                    deadline: match ledger.notifications().detail(message, run).map(|detail| (&detail.remark, detail.alarm_since)) {
+                    deadline: match detail.map(|detail| (&detail.remark, detail.alarm_since)) {
                         Some((Some(ledger::Remark::Deadline(judged)), None)) if *event == Event::Overdue => Some(judged.day.deadline.0),
                         _ => None,
                     },
-                    is_of_backfill: ledger
-                        .notifications()
-                        .detail(message, run)
-                        .is_some_and(|detail| detail.backfill.is_some() && detail.remark.iter().any(|it| it.is_notice())),
+                    is_of_backfill: detail.is_some_and(|detail| detail.backfill.is_some()) && remark.is_some_and(|it| it.is_notice()),
+                    is_notice: matches!(remark, Some(ledger::Remark::BesideDueTime | ledger::Remark::Displaced)),
                 });
             }
         }

@@ -41,7 +41,12 @@ impl Sim {
         self.users.next_ms = self.now_ms + 20 + self.users.random.below(if super::has_timers(self.seed) { 200 } else { 400 });
         let random = Random(self.users.random.next());
         if self.witness.ledger.has_begun() && self.witness.ledger.level() == level::level_max() {
-            User { now: self.now(), sim: self, controller, random, job: None, call: None }.act();
+            let mut user = User { now: self.now(), sim: self, controller, random, job: None, call: None };
+            user.act();
+            if super::has_repairs(user.sim.seed) {
+                user.call = None;
+                user.follow_advice();
+            }
         }
     }
 }
@@ -75,12 +80,15 @@ impl User<'_> {
             return None;
         }
         let job = any(&mut self.random, jobs)?.unpack();
+        if super::has_repairs(self.sim.seed) && self.random.chance(35) {
+            return if self.random.chance(20) { self.try_by_hand() } else { self.use_repair() };
+        }
         if super::has_timers(self.sim.seed) && self.random.chance(55) {
             return self.use_timers(job);
         }
         match self.random.below(100) {
             0..=14 => self.edit(job),
-            15..=21 => self.start(job.id),
+            15..=21 => self.start(job.id, None),
             22..=39 => self.plan(ledger.graph().root_of(job.id))?,
             40..=45 => self.cancel()?,
             46..=81 => self.repair()?,
@@ -125,6 +133,9 @@ impl User<'_> {
         if self.sim.seed >= containers::FROM_SEED {
             specs.iter_mut().for_each(|spec| containers::add_field(&mut self.random, spec));
         }
+        if super::has_repairs(self.sim.seed) {
+            specs.iter_mut().for_each(|spec| jobs::add_undoes(&mut self.random, spec));
+        }
         let root = specs.remove(0);
         let rule = self.folder(None);
         self.send(if specs.is_empty() { "POST /jobs" } else { "POST /jobs/batch" }, async move |engine| {
@@ -137,7 +148,7 @@ impl User<'_> {
         });
     }
 
-    /// A job keeps its edges and its `overlap`. The histories of `flows` change edges.
+    /// A job keeps its edges, its `undoes` and its `overlap`. The histories of `flows` change edges.
     fn edit(&mut self, Job { id, spec: old, .. }: Job) {
         self.job = Some(id);
         let replace = |spec| JobChange::Replace { id, expected: None, spec };
@@ -153,7 +164,8 @@ impl User<'_> {
             choice if choice < 6 || !old.is_enabled => ("PATCH /jobs/{id}", replace(JobSpec { is_enabled: !old.is_enabled, ..old })),
             6..=9 => ("PATCH /jobs/{id}", replace(JobSpec { name: self.name(!old.name.starts_with(FOLDER)).into(), ..old })),
             10..=15 => {
-                ("PUT /jobs/{id}", replace(JobSpec { after: old.after, overlap: old.overlap, notify: old.notify, needs: old.needs, ..new }))
+                let JobSpec { after, undoes, overlap, notify, needs, .. } = old;
+                ("PUT /jobs/{id}", replace(JobSpec { after, undoes, overlap, notify, needs, ..new }))
             }
             16..=17 => {
                 let expected = self.sim.witness.ledger.job(id).map(|job| job.revision);
@@ -171,7 +183,19 @@ impl User<'_> {
         });
     }
 
-    fn start(&mut self, job: JobId) {
+    /// Somebody looks for the cause of an alarm by a run with other parameters.
+    fn try_by_hand(&mut self) -> Option<()> {
+        let ledger = self.sim.witness.ledger.clone();
+        let failing = ledger.occurrences().jobs_in_trouble().filter_map(|(job, _)| ledger.job(job));
+        let job = any(&mut self.random, failing.filter(|job| !job.spec.parameters.is_empty()))?;
+        let name = any(&mut self.random, job.spec.parameters.keys())?.clone();
+        let value = if name == "A" { "by hand" } else { self.random.pick(&["1", "2", "x"]) };
+        self.start(job.id, Some([(name, value.into())].into()));
+        Some(())
+    }
+
+    /// Without `values`, it takes random ones.
+    fn start(&mut self, job: JobId, values: Option<Values>) {
         // The oracle knows work by its due time. So a manual run avoids the times of schedules, and those of other manual runs.
         let controller = &self.sim.controllers[&self.controller];
         let due = controller.clock.wall(self.sim.now_ms);
@@ -185,7 +209,7 @@ impl User<'_> {
             self.means(Ask::RunAlone, due.0 - 200..=due.0 + 10_000);
         }
         let me = self.with_key();
-        let values = self.values();
+        let values = values.unwrap_or_else(|| self.values());
         self.send_for_time("POST /jobs/{id}/run", async move |engine| {
             let started = if is_with_flow { engine.trigger_flow(job, values, me) } else { engine.trigger(job, values, me) };
             Ok(Some(started.await?.run.scheduled_at))
@@ -208,9 +232,7 @@ impl User<'_> {
                 let from = self.now - 4_000 - self.random.below(20_000) as i64;
                 let until = self.now.min(from + 10_000);
                 let only = self.random.pick(&[Only::All, Only::Missing, Only::Failed, Only::Failed]);
-                if only == Only::All {
-                    self.means(Ask::Redo, from.0..=until.0);
-                }
+                self.means(if only == Only::All { Ask::Redo } else { Ask::Resume }, from.0..=until.0);
                 let request = BackfillRequest { from, until, only, parallel_max: self.random.pick(&[1, 3]), dry_run: false };
                 let me = self.with_key();
                 self.send("POST /jobs/{id}/backfills", async move |engine| engine.start_backfill(job, request, me).await);
@@ -274,9 +296,7 @@ impl User<'_> {
             10..=11 if super::repeats_rest(self.sim.seed) => ("POST /runs/{run}/repeat", Ask::Rest, RepairRequest::RepeatRest),
             choice => {
                 let from = (choice == 5 || choice < 9 && super::is_steered(self.sim.seed)).then_some(job_id);
-                if from.is_some() {
-                    self.means(Ask::Redo, times);
-                }
+                self.means(if from.is_some() { Ask::Redo } else { Ask::Resume }, times);
                 self.send("POST /runs/{run}/resume", async move |engine| {
                     engine.resume_flow(&engine.flow(id).await?.ok_or(EngineError::NoSuchRun)?, from, me).await
                 });

@@ -16,6 +16,8 @@ pub fn check_promises(seed: u64, story: &Story) {
         Promise::RightDay => Check::RightDay,
         Promise::AnswerIsTrue => Check::AnswerIsTrue,
         Promise::NeverDropped => Check::NeverDropped,
+        Promise::RepairTakesItsTurn => Check::RepairTakesItsTurn,
+        Promise::AdviceWorks => Check::AdviceWorks,
     };
     findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
     check.fail(format_args!("{}", evidence(story, first)))
@@ -31,6 +33,8 @@ fn evidence(story: &Story, finding: &Finding) -> String {
         lines.extend(versions.iter().map(|it| format!("Version of job {id} at {}: {}", it.at, it.spec)));
     }
     lines.extend(story.calls.iter().filter(|it| it.times.contains(&due) && it.job.is_none_or(is_near)).map(|it| format!("{it:?}")));
+    lines.extend(story.repairs.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
+    lines.extend(story.pastes.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.timer_calls.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.digests.iter().filter(|it| is_near(it.job)).map(|it| format!("{it:?}")));
     lines.extend(story.commands.iter().filter(|it| it.due == due && is_near(it.job)).map(|it| format!("{it:?}")));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use super::story::{Ask, Command, End, Look, Message, Ms, Shown, Story};
+use super::story::{Ask, Call, Command, End, Look, Message, Ms, Shown, Story};
 use super::truth::{AHEAD_MS, Proof, Truth, list};
 
 /// A job hangs if its occurrences give way for this long.
@@ -25,6 +25,10 @@ pub enum Promise {
     AnswerIsTrue,
     /// An accepted timer or delivery waits in order, and then runs.
     NeverDropped,
+    /// Unless `overlap` is `allow`, a repair waits until its job is free, the oldest goes first, and no fire is skipped for it.
+    RepairTakesItsTurn,
+    /// A command that we advise can be pasted, and finds its work.
+    AdviceWorks,
 }
 
 use Promise::*;
@@ -49,6 +53,8 @@ impl Story {
         self.jobs.keys().for_each(|job| checks.deadline(*job));
         self.looks.iter().for_each(|other| checks.same(other));
         checks.timers();
+        self.repairs.iter().for_each(|repair| checks.repair(repair));
+        self.pastes.iter().for_each(|paste| checks.paste(paste));
         checks.findings.into_iter().collect()
     }
 }
@@ -119,13 +125,7 @@ impl<'a> Checks<'a> {
                 .any(|it| it.shard.is_none() && earlier.shard.is_some() && (earlier.ended..command.started).contains(&it.started));
             let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow && !is_replaced
                 || truth.is_done(root, due, Proof::Certain(command.started));
-            let follows_repair = truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone, Ask::Rest], job, due);
-            self.demand(
-                !was_done || follows_repair || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due),
-                DoneOnce,
-                work,
-                "work was done again, unasked",
-            );
+            self.demand(!was_done || self.may_run_again(command), DoneOnce, work, "work was done again, unasked");
         }
 
         let time = command.moved_from.unwrap_or(due);
@@ -139,6 +139,22 @@ impl<'a> Checks<'a> {
         if truth.tries(job, due).first().is_some_and(|first| first.moved_from == command.moved_from) {
             self.needs(command, time);
         }
+    }
+
+    /// Whether somebody has asked for this command although its work is done, or a roll-back has made it necessary.
+    fn may_run_again(&self, command: &Command) -> bool {
+        let truth = self.truth;
+        let (job, due) = (command.job, command.due);
+        let covers_it = |call: &Call| call.job.is_some_and(|step| truth.follows(job, step));
+        // `from` starts nothing in work that is done. But a repeat can fail, and so leave it undone again.
+        let is_repeated = truth.is_asked(&[Ask::Again], job, due);
+        let was_left = |call: &Call| is_repeated || !truth.is_done(truth.root(job), due, Proof::Certain(call.at));
+        truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due)
+            || truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone, Ask::Rest], job, due)
+            || truth.is_handler(job) && truth.is_asked(&[Ask::Repair], job, due)
+            || truth.asked(&[Ask::Again], job, due).any(covers_it)
+            || truth.asked(&[Ask::From], job, due).any(|call| covers_it(call) && was_left(call))
+            || truth.may_start_over(job, due, command.started)
     }
 
     fn needs(&mut self, command: &Command, time: Ms) {
@@ -184,7 +200,8 @@ impl<'a> Checks<'a> {
         let is_alone = |due| truth.is_asked(&[Ask::RunAlone], told.job, due);
         let is_of_timer = |due| truth.keys.contains_key(&due) && truth.has_records(due);
         let marked = truth.story.calls.iter().filter(|call| call.ask == Ask::MarkDone).map(|call| *call.times.start());
-        truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due && !is_of_timer(*due)).any(|due| {
+        let counts = |due: &Ms| *due >= told.due && !is_of_timer(*due) && !self.is_beside(told, *due);
+        truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(counts).any(|due| {
             truth.is_done(told.job, due, Proof::By(at))
                 || !truth.is_needed(told.job) && truth.is_done(truth.root(told.job), due, Proof::By(at))
                 || self.is_ended_by_idle(told, due, at)
@@ -201,17 +218,19 @@ impl<'a> Checks<'a> {
         if message.event == "recovery" {
             let alarm =
                 before.iter().rev().filter(|it| it.job == job && it.target == message.target).take_while(|it| it.event != "recovery");
-            for told in alarm.filter(|it| is_problem(it) && !it.is_of_backfill) {
+            for told in alarm.filter(|it| is_problem(it) && !it.is_of_backfill && !it.is_notice) {
                 self.demand(self.is_over(told, message.at), AlarmEndsWithCause, (job, told.due), "an older success ended the alarm");
             }
         }
-        if message.event == "failure" && !message.is_of_backfill && self.look.failures.get(&job) == Some(&0) {
+        if message.is_notice {
+            self.notice(message);
+        } else if message.event == "failure" && !message.is_of_backfill && self.look.failures.get(&job) == Some(&0) {
             self.demand(self.is_over(message, Ms::MAX), AlarmEndsWithCause, work, "the metric has forgotten a failure");
         }
     }
 
     /// Each target must have had an open alarm at some time in `span`. One about another job of the flow may name the cause.
-    fn demand_told(&mut self, work @ (job, due): (i64, Ms), event: &str, span: RangeInclusive<Ms>, text: &'static str) {
+    pub fn demand_told(&mut self, work @ (job, due): (i64, Ms), event: &str, span: RangeInclusive<Ms>, text: &'static str) {
         let truth = self.truth;
         for target in truth.targets(job, event) {
             let has_heard = truth.flow(job).any(|about| {
@@ -232,6 +251,10 @@ impl<'a> Checks<'a> {
         let covered = || truth.flow(job).filter(|step| *step == job || job == truth.root(job));
         if truth.stage(job) == Truth::AT_END {
             self.flow_end(shown);
+        } else if truth.stage(job) > 0 {
+            self.roll_back(shown);
+        } else if job == truth.root(job) && shown.result == "excused" && shown.cause == "overlap" {
+            self.gave_way(shown);
         }
         if shown.result == "done" {
             let proof = if truth.is_on_record(due) { Proof::Last } else { Proof::By(Ms::MAX) };

@@ -87,6 +87,6 @@ fn earlier_stages<'a>(truth: &'a Truth, command: &'a Command) -> impl Iterator<I
 }
 
 fn repairs<'a>(truth: &'a Truth, due: Ms) -> impl Iterator<Item = &'a Call> {
-    let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::Rest, Ask::MarkDone].contains(&it.ask));
+    let calls = truth.story.calls.iter().filter(|it| [Ask::Redo, Ask::RedoOnly, Ask::Rest, Ask::Repair, Ask::MarkDone].contains(&it.ask));
     calls.filter(move |it| it.times.contains(&due))
 }

@@ -1,6 +1,6 @@
 //! All that the users of one history know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde_json::Value;
@@ -20,6 +20,10 @@ pub struct Story {
     /// Those that were accepted, or got no answer.
     pub calls: Vec<Call>,
     pub commands: Vec<Command>,
+    /// The jobs and due times that have had a lost run.
+    pub losses: BTreeSet<(i64, Ms)>,
+    pub repairs: Vec<Repair>,
+    pub pastes: Vec<Paste>,
     pub timer_calls: Vec<TimerCall>,
     pub messages: Vec<Message>,
     pub digests: Vec<Digest>,
@@ -64,6 +68,14 @@ pub enum Ask {
     RedoOnly,
     /// A repeat with `rest`. Of the work that is done, only final steps may run again.
     Rest,
+    /// Any other resume or backfill, or a repeat of timers. It takes only work that is not done.
+    Resume,
+    /// `repair`. Of the work that is done, only handlers may run again.
+    Repair,
+    /// Its option `from`, with that step as the job. If the work is not done, this step and all after it may run again.
+    From,
+    /// Its option `again`, or `force` against a doubt. They may also run if the work is done.
+    Again,
     MarkDone,
     /// A cancellation or a skip.
     Cancel,
@@ -75,6 +87,41 @@ pub enum Ask {
     Force,
     /// The timers that are not done are given up.
     Dismiss,
+}
+
+/// One occurrence in a request for `repair`.
+#[derive(Clone, Debug)]
+pub struct Repair {
+    /// The same for all occurrences of one request.
+    pub request: u64,
+    /// The first job of its flow.
+    pub job: i64,
+    pub due: Ms,
+    /// When its plan was made.
+    pub sent: Ms,
+    pub answered: Ms,
+    pub answer: RepairAnswer,
+    /// The steps that the plan keeps.
+    pub keep: Vec<i64>,
+    pub flow: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RepairAnswer {
+    None,
+    Started,
+    Done,
+}
+
+/// A command that a message, a page or a doubt has advised for this work, and that somebody has pasted.
+#[derive(Debug)]
+pub struct Paste {
+    pub at: Ms,
+    pub job: i64,
+    pub due: Ms,
+    pub command: String,
+    /// The answer, if it says that the command itself is wrong.
+    pub error: Option<String>,
 }
 
 /// A call about one timer or delivery. After one without an answer, its key gets only repetitions of it.
@@ -167,6 +214,8 @@ pub struct Message {
     /// The deadline of `finish_by` that it tells as missed. None in a reminder.
     pub deadline: Option<Ms>,
     pub is_of_backfill: bool,
+    /// It says that it opens no alarm, because it is about other work than a due time, or about a fire that gave way to such work.
+    pub is_notice: bool,
 }
 
 /// A message about the timers and deliveries of a job.
@@ -203,6 +252,7 @@ pub struct Shown {
     pub result: String,
     pub cause: String,
     pub key: Option<String>,
+    pub parameters: BTreeMap<String, String>,
     pub is_manual: bool,
     pub is_repaired: bool,
     /// It stands for some of the times up to `due`.
@@ -219,6 +269,7 @@ impl Shown {
             result: json["result"].as_str().expect("a result").into(),
             cause: json["cause"].as_str().unwrap_or_default().into(),
             key: json["key"].as_str().map(String::from),
+            parameters: serde_json::from_value(json["parameters"].clone()).expect("parameters"),
             is_manual: json["is_manual"] == true,
             is_repaired: json["is_repaired"] == true,
             is_range: json["first_due_at"].is_string(),

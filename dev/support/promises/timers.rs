@@ -7,7 +7,7 @@ use super::story::{Answer, Ask, Command, Digest, Edit, Ms, News, Shown, TimerCal
 use super::truth::{AHEAD_MS, Proof};
 
 /// A request is applied within this time, or never.
-const DISMISSAL_MS_MAX: Ms = 10_000;
+pub const REQUEST_MS_MAX: Ms = 10_000;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fate {
@@ -176,7 +176,7 @@ impl<'a> Checks<'a> {
         self.insist(metric <= at_most || !story.gaps.is_empty(), OneAnswer, (job, 0), "the metric counts timers that are done");
 
         // A dismissal covers what has ended when it reaches the leader.
-        let is_dismissed = |it: &Shown| self.dismissed_at(job).is_some_and(|at| it.due < at + DISMISSAL_MS_MAX);
+        let is_dismissed = |it: &Shown| self.dismissed_at(job).is_some_and(|at| it.due < at + REQUEST_MS_MAX);
         let is_undone =
             |it: &&Shown| ["failed", "missed", "unknown"].contains(&&*it.result) && truth.has_records(it.due) && !is_dismissed(it);
         let undone = Vec::from_iter(timers.into_iter().filter(is_undone));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::story::{Ask, Command, End, Ms, Story};
+use super::story::{Ask, Call, Command, End, Ms, Story};
 
 /// Runs are planned ahead, so a new step joins only the flows that are due this much later.
 pub const AHEAD_MS: Ms = 4_000;
@@ -84,8 +84,22 @@ impl<'a> Truth<'a> {
 
     /// Whether somebody has asked for this, for any job of the flow.
     pub fn is_asked(&self, asks: &[Ask], job: i64, due: Ms) -> bool {
-        let mut calls = self.story.calls.iter().filter(|call| asks.contains(&call.ask) && call.times.contains(&due));
-        calls.any(|call| call.job.is_none_or(|named| self.root(named) == self.root(job)))
+        self.asked(asks, job, due).next().is_some()
+    }
+
+    pub fn asked(&self, asks: &[Ask], job: i64, due: Ms) -> impl Iterator<Item = &'a Call> {
+        let calls = self.story.calls.iter().filter(move |call| asks.contains(&call.ask) && call.times.contains(&due));
+        calls.filter(move |call| call.job.is_none_or(|named| self.root(named) == self.root(job)))
+    }
+
+    /// Whether a job is this step, or comes after it.
+    pub fn follows(&self, job: i64, step: i64) -> bool {
+        job == step || self.edges[&job].iter().any(|(parent, _)| self.follows(*parent, step))
+    }
+
+    /// Whether a job is a handler, or goes on with the work of one.
+    pub fn is_handler(&self, job: i64) -> bool {
+        self.stage(job) > 0 || self.edges[&job].iter().any(|(parent, on)| *on == "failure" || *on == "success" && self.is_handler(*parent))
     }
 
     /// Whether the due time alone finds the records of its work. `timers` also checks timers that share their time.
@@ -148,15 +162,21 @@ impl<'a> Truth<'a> {
         };
         let counts = |it: &Command| match proof {
             Proof::By(at) => it.ended <= at,
-            Proof::Certain(at) => it.ended <= at && !it.was_given_up && !is_begun_anew(it, at),
-            Proof::Last => !tries.iter().any(|later| later.started > it.ended && later.shard == it.shard && later.flow == it.flow),
+            Proof::Certain(at) => it.ended <= at && !it.was_given_up && !is_begun_anew(it, at) && !self.may_be_rolled_back(it, at),
+            Proof::Last => {
+                let is_repeated = tries.iter().any(|later| later.started > it.ended && later.shard == it.shard && later.flow == it.flow);
+                !is_repeated && !self.is_rolled_back(it)
+            }
         };
         let is_success = |it: &&Command| it.end == End::Succeeded && counts(it);
         let may_lack = || self.specs(job).any(|spec| spec["fan_out"]["each_worker"] == true) && self.is_asked(&[Ask::Drain], job, due);
+        // If the edges have changed, `repair` carries the good parts over into a new flow.
+        let may_be_carried = is_lenient && self.is_asked(&[Ask::Repair], job, due);
         let is_whole = |one: &Command| {
             let Some((_, parts)) = one.shard else { return true };
             (0..parts).all(|part| {
-                let mut own = tries.iter().filter(|it| it.flow == one.flow && it.shard == Some((part, parts))).peekable();
+                let mut own =
+                    tries.iter().filter(|it| (it.flow == one.flow || may_be_carried) && it.shard == Some((part, parts))).peekable();
                 let is_untried = own.peek().is_none_or(|first| matches!(proof, Proof::By(at) if first.started > at));
                 own.any(is_success) || is_untried && is_lenient && may_lack()
             })

@@ -71,7 +71,8 @@ pub struct Background<'a> {
 
 impl Letter {
     /// Adds what depends on the target. A check of Healthchecks stands for all jobs that name it, and an incident of PagerDuty for one job.
-    pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
+    #[doc(hidden)]
+    pub fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
         let is_of_backup = |run: &Run| {
             // The message of a deadline does not know when undone work has ended.

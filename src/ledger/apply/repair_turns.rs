@@ -10,6 +10,7 @@ use crate::open_run::WaitingKind;
 use crate::read::inputs::used_by;
 use crate::repair_queue::OpenRepair;
 use crate::state::Ledger;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, Reason, RunId, RunState, UnixMs};
 
 use super::run_end::RunEnd;
@@ -37,7 +38,7 @@ pub(super) fn begin_next(ledger: &mut Ledger, turn: &mut Turn) -> Vec<RunId> {
 /// The oldest waiting repair of a root, if its turn has come.
 fn next_of(ledger: &Ledger, root: JobId) -> Option<RunId> {
     let flow = ledger.repair_queue.waiting_of(root).next()?;
-    if !ledger.is_strict(root) {
+    if !ledger.is_strict(root) || mutation::is(Mutation::RepairDoesNotWait) {
         return Some(flow);
     }
     if ledger.repair_queue.has_begun(root) || ledger.has_open(root) {
@@ -56,7 +57,7 @@ fn next_of(ledger: &Ledger, root: JobId) -> Option<RunId> {
 
 /// Takes the end of a run, while that is still among the open ones.
 pub(super) fn run_ended(ledger: &mut Ledger, turn: &mut Turn, end: &RunEnd) {
-    if !ledger.repair_queue.has_waiting() || !end.verdict().is_success() {
+    if !ledger.repair_queue.has_waiting() || !end.verdict().is_success() || mutation::is(Mutation::RepairIgnoresRival) {
         return;
     }
     let run = end.run;

@@ -10,7 +10,7 @@ use rustix::process::{Signal, getpid, kill_process};
 pub const IS_ON: bool = true;
 
 thread_local! {
-    static BUGS: Cell<u128> = const { Cell::new(0) };
+    static BUGS: [Cell<bool>; 256] = const { [const { Cell::new(false) }; 256] };
 }
 
 /// The value of an environment variable that only tests set.
@@ -18,13 +18,13 @@ pub fn variable<T: FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// The deliberate bugs that are on in this thread, one bit for each.
-pub fn bugs() -> u128 {
-    BUGS.get()
+/// Whether the deliberate bug with this number is on in this thread.
+pub fn has_bug(number: u8) -> bool {
+    BUGS.with(|bugs| bugs[usize::from(number)].get())
 }
 
-pub fn set_bugs(bits: u128) {
-    BUGS.set(bits);
+pub fn set_bug(number: u8, is_on: bool) {
+    BUGS.with(|bugs| bugs[usize::from(number)].set(is_on));
 }
 
 /// The file of `CHRONO_FLOW_FAILPOINT`, if it has this name.

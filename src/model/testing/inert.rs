@@ -8,11 +8,11 @@ pub fn variable<T: std::str::FromStr>(_: &str) -> Option<T> {
 }
 
 #[inline(always)]
-pub fn bugs() -> u128 {
-    0
+pub fn has_bug(_: u8) -> bool {
+    false
 }
 
-pub fn set_bugs(_: u128) {}
+pub fn set_bug(_: u8, _: bool) {}
 
 pub fn die_at(_: &str) {}
 

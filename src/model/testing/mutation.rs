@@ -7,6 +7,7 @@
 use super::hooks;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[repr(u8)]
 pub enum Mutation {
     /// PROTOCOL A3: a repeated request is applied again.
     ForgetsRequests,
@@ -232,6 +233,10 @@ pub enum Mutation {
     DeadlineStays,
     /// PROTOCOL K7: the success of one timer ends the alarm about others.
     AnyTimerRecovers,
+    /// PROTOCOL K8: a waiting repair begins although its job is busy.
+    RepairDoesNotWait,
+    /// PROTOCOL K8: a waiting repair starts although a manual run has done its work meanwhile.
+    RepairIgnoresRival,
     /// PROTOCOL L1: the labels that a worker gives itself count for a policy.
     TrustsOwnLabels,
     /// PROTOCOL L2: the parts of a fan-out don't count for `runs_max`.
@@ -265,10 +270,12 @@ pub enum Mutation {
 /// Whether this bug is turned on.
 #[inline(always)]
 pub fn is(mutation: Mutation) -> bool {
-    hooks::IS_ON && hooks::bugs() & 1 << mutation as u32 != 0
+    hooks::IS_ON && hooks::has_bug(mutation as u8)
 }
 
 /// Turns on these bugs, and turns off all others, for this thread.
 pub fn switch(mutations: &[Mutation]) {
-    hooks::set_bugs(mutations.iter().fold(0, |active, mutation| active | 1 << *mutation as u32));
+    for number in 0..=u8::MAX {
+        hooks::set_bug(number, mutations.iter().any(|mutation| *mutation as u8 == number));
+    }
 }

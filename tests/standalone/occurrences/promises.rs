@@ -177,6 +177,7 @@ impl History {
                     due: instant_ms(&run["scheduled_at"]),
                     deadline: None,
                     is_of_backfill: !run["backfill_id"].is_null(),
+                    is_notice: text(&message["data"]["text"]).contains("This opens no alarm"),
                 }));
             }
         }
