@@ -13,7 +13,8 @@ use crate::text::shell::{flag, operand};
 use crate::time::DAY_MS;
 use crate::{Date, Job, JobId, Occurrence, RunId, Times, UnixMs};
 
-use super::repairs::ALL_WITHOUT_SINCE_MAX;
+/// Above this many undone occurrences, `all` needs `since`.
+pub const ALL_WITHOUT_SINCE_MAX: usize = 100;
 
 /// A command to paste.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

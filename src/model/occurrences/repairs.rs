@@ -12,8 +12,6 @@ use super::doubt::Doubt;
 
 /// One request repairs at most this many occurrences.
 pub const REPAIRS_MAX: usize = 1_000;
-/// Above this many undone occurrences, `all` needs `since`.
-pub const ALL_WITHOUT_SINCE_MAX: usize = 100;
 
 /// Selects the work to repair. With nothing named, it is the newest due time, or for a job without a schedule its newest occurrence.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]

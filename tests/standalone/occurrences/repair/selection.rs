@@ -19,6 +19,7 @@ fn a_repair_takes_the_newest_time_a_date_a_run_or_all_and_never_does_work_twice(
         site.ends("pay", nights[night], "done");
         assert_eq!(states(&site.repair("pay", request, 200)), ["done"]);
     }
+    assert_has(site.client().ok("repair pay 2>&1"), "chrono-flow repair pay --all");
     assert_eq!(states(&site.repair("pay", json!({"all": true, "since": instant(nights[2])}), 202)), ["started"]);
     site.ends("pay", nights[3], "done");
     site.repair("pay", json!({"all": true}), 202);

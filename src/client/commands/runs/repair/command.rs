@@ -8,6 +8,7 @@ use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use crate::times;
 use chrono_flow_model::RunId;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::repairs::{RepairJob, RepairState};
 
 use super::request::{self, Entry};
@@ -24,6 +25,9 @@ pub fn run(api: &Api, screen: &Screen, command: &Repair) -> Outcome {
         return plan::stop(screen, &entries);
     }
     plan::show(screen, &job, &entries)?;
+    if !asked.all && !asked.names_work() && entries.iter().all(|entry| entry.is(RepairState::Done)) {
+        note_older_work(api, &job);
+    }
 
     let earlier_runs = if command.wait { wait::earlier_runs(api, &entries) } else { Default::default() };
     let planned: Vec<RunId> = entries.iter().filter(|entry| entry.is(RepairState::Planned)).map(|entry| entry.plan.run_id).collect();
@@ -49,6 +53,14 @@ pub fn run(api: &Api, screen: &Screen, command: &Repair) -> Outcome {
     match entries.iter().filter(|entry| entry.is_left_out()).count() {
         0 => Ok(u8::from(!is_done)),
         count => Err(Failure::Failed(format!("the repair leaves out {count} of {} occurrences", entries.len()))),
+    }
+}
+
+/// "No work is left" is about the newest time only. An error just leaves out this note.
+fn note_older_work(api: &Api, job: &Found) {
+    let older = request::send(api, job, &RepairJob { all: true, dry_run: true, ..RepairJob::default() }).unwrap_or_default();
+    if older.iter().any(|entry| !entry.is(RepairState::Open)) {
+        note(format_args!("Other work of this job is not done. {}", Advice::repair(&job.job.spec.name, Work::All)));
     }
 }
 
