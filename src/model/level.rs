@@ -115,6 +115,8 @@ pub const LATE_FAILURES: u32 = 8;
 pub const MARKED_IMPORTS: u32 = 8;
 /// A job that moves to another folder gets a second record in the audit, with its new name.
 pub const AUDITED_MOVES: u32 = 8;
+/// A handler with `undoes: true` rolls work back. A pause or a deletion starts no `flow_failure`, and a pause is told instead.
+pub const ROLL_BACKS: u32 = 8;
 /// `repair`: it follows today's edges, waits for its turn, and is dropped if other work makes it doubtful meanwhile.
 pub const QUEUED_REPAIRS: u32 = 8;
 /// The ledger keeps the due times that are not done. Beside them, a manual run with other parameters changes no health.

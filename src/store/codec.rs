@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::{OutputRecord, Result, StoreError, StoredOutput};
 use chrono_flow_model::runs::image_digest::DIGEST_ENTRY;
+use chrono_flow_model::runs::roll_back::ROLL_BACK_ENTRY;
 use chrono_flow_model::secrets::{SecretSource, join_sources, split_sources};
 use chrono_flow_model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, Run, RunId, SpecText};
 use chrono_flow_platform::os::lock::Locked;
@@ -45,20 +46,24 @@ pub(super) fn decode_audit(ledger: u64, number: u64, text: &str) -> AuditRecord 
     read.unwrap_or_else(|| AuditRecord { ledger, number, action: "unreadable".into(), ..AuditRecord::default() })
 }
 
-/// The parameters of a run, the sources of its secrets and its image, as JSON. None if it has none of them.
+/// The parameters of a run, the sources of its secrets, its image and whether it rolls back, as JSON. None if it has none of them.
 pub(super) fn encode_parameters(run: &Run) -> Option<String> {
     let mut parameters = join_sources(run.parameters.clone(), &run.secrets);
     parameters.extend(run.image_digest.clone().map(|digest| (DIGEST_ENTRY.to_owned(), digest)));
+    if run.rolls_back {
+        parameters.insert(ROLL_BACK_ENTRY.to_owned(), String::new());
+    }
     (!parameters.is_empty()).then(|| serde_json::json!(parameters).to_string())
 }
 
 type Parameters = BTreeMap<String, String>;
 
 /// The reverse of `encode_parameters`. None if the text can't be read.
-pub(super) fn decode_parameters(text: Option<String>) -> Option<(Parameters, Vec<SecretSource>, Option<String>)> {
+pub(super) fn decode_parameters(text: Option<String>) -> Option<(Parameters, Vec<SecretSource>, Option<String>, bool)> {
     let (mut parameters, secrets) = split_sources(text.map_or(Some(Parameters::new()), |text| serde_json::from_str(&text).ok())?);
     let image_digest = parameters.remove(DIGEST_ENTRY);
-    Some((parameters, secrets, image_digest))
+    let rolls_back = parameters.remove(ROLL_BACK_ENTRY).is_some();
+    Some((parameters, secrets, image_digest, rolls_back))
 }
 
 pub(super) fn encode_flow(flow: &Membership) -> String {

@@ -76,7 +76,7 @@ impl<Id, Word: AsRef<str>> RunColumns<Id, Word> {
         let run_id = |id: Id| uuid(id).map(RunId);
         let id = run_id(self.id)?;
         let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
-        let (parameters, secrets, image_digest) = decode_parameters(self.parameters).ok_or_else(|| bad("parameters"))?;
+        let (parameters, secrets, image_digest, rolls_back) = decode_parameters(self.parameters).ok_or_else(|| bad("parameters"))?;
         Ok(Run {
             id,
             job_id: JobId(self.job_id),
@@ -104,6 +104,7 @@ impl<Id, Word: AsRef<str>> RunColumns<Id, Word> {
             parameters,
             secrets,
             image_digest,
+            rolls_back,
             flow: decode_flow(self.flow).map_err(|_| bad("flow"))?,
             moved_from: self.moved_from.map(UnixMs),
             backfill_id: self.backfill_id.map(run_id).transpose()?,

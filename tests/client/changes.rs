@@ -87,8 +87,9 @@ fn a_flag_changes_only_its_field_and_an_export_changes_nothing() {
         false => vec![(name.to_owned(), schema)],
     });
     // These replace or exclude another field, as docs/api.md says.
-    let mut left: Vec<_> =
-        leaves.filter(|(path, _)| !["name", "at", "after", "exec", "fan_out.each_worker", "same_worker"].contains(&&**path)).collect();
+    let mut left: Vec<_> = leaves
+        .filter(|(path, _)| !["name", "at", "after", "exec", "fan_out.each_worker", "same_worker", "undoes"].contains(&&**path))
+        .collect();
     for action in [
         json!({"name": "a/c", "command": "x", "shell": "sh", "stdin": "i", "idle_exit_codes": [8]}),
         json!({"name": "a/h", "http": request}),

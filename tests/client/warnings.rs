@@ -48,6 +48,7 @@ fn cases() -> Value {
         ["deadline_too_early", {"command": "x", "after": ["load"], "notify": {"finish_by": "03:00"}}, {"notify": {"finish_by": "03:10"}}],
         ["deadline_too_early", {"command": "x", "schedule": "@daily", "jitter_s": 900, "notify": {"finish_by": "00:10"}}, {"jitter_s": 60}],
         ["not_on_same_worker", {"command": "x", "after": ["load"], "worker_selector": {"gpu": "yes"}}, {"after": ["monthly"]}],
+        ["undoes_unset", {"command": "x", "after": [{"job": "import", "on": "flow_end"}]}, {"undoes": false}],
         ["idle_hides_failure", {"command": "x", "idle_exit_codes": [3], "retry": {"max_attempts": 2}}, {"retry": {"max_attempts": 1}}],
         ["last_success_unset", {"command": "export --from ${CHRONO_FLOW_LAST_SUCCESS_AT:-2026}"}, {"overlap": "skip"}],
         ["last_success_unset", {"command": "x $CHRONO_FLOW_LAST_SUCCESS_AT", "after": ["load"], "overlap": "skip"}, {"command": "x"}],
@@ -71,7 +72,7 @@ fn each_warning_is_the_same_everywhere_and_ends_with_its_remedy_or_its_silence()
         let [warning] = &created["warning_details"].as_array().unwrap_or_else(|| panic!("{code}"))[..] else { panic!("{created}") };
         let sentence = format!("{} {} [{code}]", warning["text"].as_str().unwrap(), warning["remedy"].as_str().unwrap());
         assert_eq!(created["warnings"], json!([sentence]));
-        let strict = if code == "parameter_chooses_code" { "--strict=all" } else { "--strict" };
+        let strict = if ["parameter_chooses_code", "undoes_unset"].contains(&code) { "--strict=all" } else { "--strict" };
         let said = |job: &Value| {
             let (files, page) = (format!("{OTHERS}---\n{job}"), format!("/ui/jobs/{}", created["id"]));
             let planned = admin.shell.run_with_input(&["apply", "-f", "-"], &files);

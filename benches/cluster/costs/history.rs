@@ -122,6 +122,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         memory_peak_bytes: None,
         secrets: Vec::new(),
         image_digest: None,
+        rolls_back: false,
         started_at: Some(at),
         finished_at: Some(at),
         exit_code: Some(0),

@@ -48,6 +48,7 @@ pub fn of_job(job: &Job, around: &dyn Around, now: UnixMs) -> Vec<Warning> {
     all.extend(ties::not_on_same_worker(spec, around));
     all.extend(ties::files_not_shared(spec, around));
     all.extend(ties::excluding_edges(spec, around));
+    all.extend(ties::undoes_unset(spec));
     all.extend(last_success::warning(spec, around));
     all.extend(deadline::warning(job, around, now));
     all.retain(|warning| !warning.is_among(&spec.ignore_warnings));

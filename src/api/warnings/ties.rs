@@ -77,6 +77,16 @@ pub fn files_not_shared(spec: &JobSpec, around: &dyn Around) -> Option<Warning> 
     is_tied.then(|| Code::FilesNotShared.warn(text, remedy).at("container"))
 }
 
+/// Without the field, a roll-back leaves its work `done`, and a harmless clean-up stops each repair with a question.
+pub fn undoes_unset(spec: &JobSpec) -> Option<Warning> {
+    if !spec.is_final_step() || spec.undoes.is_some() {
+        return None;
+    }
+    let text = "This final step does not say whether it takes back the work of its flow, so a repair can't tell what is left.";
+    let remedy = "Set `undoes: true` if it removes anything that a repair would need, and `undoes: false` if not.";
+    Some(Code::UndoesUnset.warn(text, remedy).at("undoes"))
+}
+
 pub fn root(name: &str, around: &dyn Around) -> Option<Job> {
     std::iter::successors(around.job(name), |job| around.job(&job.spec.after.first()?.job)).take(ANCESTORS_MAX).last()
 }

@@ -230,6 +230,7 @@ fn corrected(stored: Run, live: Run) -> Run {
         key: live.key.or(stored.key),
         flow: live.flow.or(stored.flow),
         image_digest: live.image_digest.or(stored.image_digest),
+        rolls_back: live.rolls_back || stored.rolls_back,
         backfill_id: live.backfill_id.or(stored.backfill_id),
         decided_at: live.decided_at.or(stored.decided_at),
         parameters: if live.parameters.is_empty() || has_lost_key { stored.parameters } else { live.parameters },

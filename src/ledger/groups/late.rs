@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow_model::{On, Outcome, Run, RunId, RunState, StepEdge, Values, level};
+use chrono_flow_model::{JobId, On, Outcome, Run, RunId, RunState, StepEdge, Values, level};
 
 use super::group::{End, Group, Member};
 use super::round::BeforeRepair;
@@ -35,14 +35,15 @@ impl FlowState {
     }
 
     /// Whether a step with `on: failure`, or a final step, has got its turn because this run was lost. Its success is then too late.
-    pub(crate) fn is_rolled_back(&self, row: &Run) -> bool {
+    /// `may_undo` is false for the job of a handler that says `undoes: false`.
+    pub(crate) fn is_rolled_back(&self, row: &Run, may_undo: &dyn Fn(JobId) -> bool) -> bool {
         let first = GroupId::of_flow(RunId::at(row.scheduled_at, 0));
         let last = GroupId::of_flow(RunId::at(row.scheduled_at, u128::MAX));
         self.groups.range(first..=last).filter(|(id, _)| id.step.is_none()).any(|(id, _)| {
             // An open repair has reset the steps, so the roll-back may show only in its copy.
             let before_repair = self.round(id.flow).and_then(|round| round.before_repair.as_ref());
-            has_rolled_back(&self.groups_by_step(id.flow), row.id)
-                || before_repair.is_some_and(|copy| has_rolled_back(&copy.groups, row.id))
+            has_rolled_back(&self.groups_by_step(id.flow), row.id, may_undo)
+                || before_repair.is_some_and(|copy| has_rolled_back(&copy.groups, row.id, may_undo))
         })
     }
 
@@ -93,13 +94,13 @@ impl FlowState {
 }
 
 /// `groups` has a flow under `None`, and its fan-outs by their steps.
-fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId) -> bool {
+fn has_rolled_back(groups: &BTreeMap<Option<u32>, Arc<Group>>, run: RunId, may_undo: &dyn Fn(JobId) -> bool) -> bool {
     let (Some((step, lost)), Some(flow)) = (find_lost(groups, run), groups.get(&None)) else { return false };
     // A final step cleans up after the ordinary steps, but not after another final one.
     let is_ordinary = flow.members.get(step as usize).is_some_and(|member| !member.stage().is_final());
     let undoes = |edge: &StepEdge| (edge.step == step && edge.on == On::Failure) || (is_ordinary && edge.on.stage().is_final());
     let has_followed = |end: End| end.verdict().result.has_run() && end.finished_at >= lost.finished_at;
-    let mut roll_backs = flow.members.iter().filter(|member| member.after.iter().any(undoes));
+    let mut roll_backs = flow.members.iter().filter(|member| member.after.iter().any(undoes) && may_undo(member.job));
     roll_backs.any(|member| member.open_run().is_some() || member.last.is_some_and(has_followed))
 }
 

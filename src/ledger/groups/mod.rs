@@ -4,7 +4,7 @@
 //! - `group`: one group. `round`: the current go at a flow. `turns`: the members that may start. `result`: the result of a group.
 //! - `state` has all groups. Only the files of this folder touch its fields:
 //!   `seats` follows the runs of the members, and `rounds` the round of each flow. `waits` has what the gate needs.
-//! - `values` hands text from step to step. `late` takes the success of a lost member.
+//! - `values` hands text from step to step. `late` takes the success of a lost member, and `roll_back` takes a success back.
 //! - `resumable` keeps the flows that have work left, with the index in `kept`.
 
 mod group;
@@ -12,6 +12,7 @@ mod kept;
 mod late;
 mod result;
 mod resumable;
+mod roll_back;
 mod round;
 mod rounds;
 mod seats;

@@ -39,7 +39,7 @@ impl Member {
 
     /// Whether its newest try has succeeded and was not idle, or shows that an earlier one was so.
     pub(crate) fn has_found_work(&self) -> bool {
-        self.last.is_some_and(|last| last.verdict() == Verdict::DONE || last.reason == Some(Reason::WorkGone))
+        self.last.is_some_and(|last| last.verdict() == Verdict::DONE || last.reason == Some(Reason::WorkGone) || last.is_rolled_back())
     }
 
     pub(crate) fn verdict(&self) -> Verdict {

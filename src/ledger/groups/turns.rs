@@ -59,10 +59,14 @@ impl Group {
         &self.members[..self.members.iter().take_while(|member| member.stage() < stage).count()]
     }
 
+    /// The verdicts on the steps before the final ones.
+    pub(crate) fn ordinary_verdicts(&self) -> Vec<Verdict> {
+        Verdict::of_steps(self.before(Stage::AfterFailure).iter().map(|step| (step.verdict(), &step.after[..])))
+    }
+
     pub(crate) fn obstacle(&self, member: &Member) -> Option<Obstacle<'_>> {
         if member.stage() == Stage::AfterFailure {
-            let steps = Verdict::of_steps(self.before(member.stage()).iter().map(|step| (step.verdict(), &step.after[..])));
-            return (!Verdict::calls_for_roll_back(&steps)).then_some(Obstacle::NoFailure);
+            return (!Verdict::is_broken_off(&self.ordinary_verdicts())).then_some(Obstacle::NoFailure);
         }
         if self.is_after_idle(member) {
             return Some(Obstacle::Idle);

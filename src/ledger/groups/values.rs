@@ -3,7 +3,7 @@
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::{On, RunId, StepEdge, Values, limits};
 
-use super::group::{Group, Member};
+use super::group::{End, Group, Member};
 use super::state::{FlowState, GroupId, MemberId};
 
 impl FlowState {
@@ -64,7 +64,9 @@ pub(crate) fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> V
             On::Success => counts.get(edge.step as usize) == Some(&true),
             on => flow.members.get(edge.step as usize).and_then(|parent| parent.end).is_some_and(|end| on.holds(end.state)),
         };
-        counts.push(member.has_succeeded() && member.after.iter().all(holds));
+        // A clean-up after a roll-back still needs the name of its folder.
+        let has_written = member.has_succeeded() || member.end.is_some_and(End::is_rolled_back);
+        counts.push(has_written && member.after.iter().all(holds));
     }
     let mut writers = Vec::new();
     for (number, member) in flow.members.iter().enumerate().rev() {

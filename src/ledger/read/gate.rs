@@ -90,7 +90,9 @@ impl Ledger {
         let is_recent = |at: UnixMs, within_s: u32| now.since(at) <= secs_to_ms(within_s) || mutation::is(Mutation::NeedsAnyAge);
         ties.needs.iter().find(|(link, within_s)| match within_s {
             0 => !self.gate().is_done_for(run, link.id),
-            _ => !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)),
+            _ => {
+                !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)) || self.occurrences().is_rolling_back(link.id, None)
+            }
         })
     }
 }
@@ -106,6 +108,7 @@ impl<'a> Gate<'a> {
         };
         verdict.is_success()
             && !self.ledger.occurrences().is_open_at(job, due)
+            && !self.ledger.occurrences().is_rolling_back(job, Some(due))
             && self.ledger.days().of_run(run).is_some_and(|(_, time)| time == asked_for)
     }
 

@@ -8,6 +8,7 @@ use chrono_flow_model::flows::member::{
     CAUSE_VARIABLE, FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, RESULT_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE,
 };
 use chrono_flow_model::runs::image_digest::DIGEST_ENTRY;
+use chrono_flow_model::runs::roll_back::ROLL_BACK_ENTRY;
 use chrono_flow_model::runs::timer::{KEY_ENTRY, KEY_VARIABLE};
 use chrono_flow_model::secrets::split_sources;
 use chrono_flow_model::{Cause, Run, RunId, Trigger, UnixMs, Values};
@@ -74,7 +75,8 @@ impl Ledger {
         let (mut parameters, secrets) = split_sources(parameters.unwrap_or_default());
         let key = parameters.remove(KEY_ENTRY);
         let image_digest = parameters.remove(DIGEST_ENTRY);
-        Run { key, parameters, secrets, image_digest, flow, backfill_id, moved_from: self.days().moved_from(&run), ..run }
+        let rolls_back = parameters.remove(ROLL_BACK_ENTRY).is_some();
+        Run { key, parameters, secrets, image_digest, rolls_back, flow, backfill_id, moved_from: self.days().moved_from(&run), ..run }
     }
 }
 

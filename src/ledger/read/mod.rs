@@ -7,6 +7,7 @@
 //! - `graph`: the edges between jobs. `gate`, `overlap` and `precedence`: what a run waits for.
 //! - `occurrences`: the work of jobs, with its `deadlines`. `repairs`: whether one may begin, with its `selection` of steps.
 //! - `other_work`: manual runs and timers, compared with the due times of their job.
+//! - `roll_backs`: the work that a handler takes back.
 //! - `notifications`: rules and targets. `reminders`: the messages that are due. `stretched`: the run that a message shows for a flow.
 //! - `calendars`, `backfills` and `timers`. `clock`: the effects of a wrong one. `earlier_ledger`: the work of a lost one.
 //! - Settings: `policies`, `workers` with their `labels` and `invitations`, `rights` and `secrets`.
@@ -34,6 +35,7 @@ pub(crate) mod precedence;
 pub(crate) mod reminders;
 pub(crate) mod repairs;
 pub(crate) mod rights;
+pub(crate) mod roll_backs;
 pub(crate) mod secrets;
 pub(crate) mod selection;
 pub(crate) mod stretched;

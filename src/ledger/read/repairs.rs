@@ -3,10 +3,10 @@
 //! A plan shows a refusal only if `obstacle_to` lets it through.
 
 use crate::command::{Repair, RepairAction, Unfit};
-use crate::groups::Group;
+use crate::groups::{Group, Member};
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, RunId, level, limits};
+use chrono_flow_model::{JobId, RunId, Stage, level, limits};
 
 use super::occurrences::Occurrences;
 use super::selection::Selection;
@@ -28,12 +28,13 @@ pub(crate) fn check_repair(ledger: &Ledger, repair: &Repair) -> Result<Group, Un
     }
     let selections = action.select(&flow);
     match action {
-        RepairAction::Resume { from } => check_no_final_step_ran(&flow, &selections, *from)?,
+        RepairAction::Resume { from } => check_no_final_step_ran(ledger, &flow, &selections, *from)?,
         RepairAction::RepeatFrom(jobs) | RepairAction::RepeatOnly(jobs) | RepairAction::RepeatRest(jobs) => {
             check_parents(&flow, &selections, jobs)?;
         }
         RepairAction::MarkDone { .. } | RepairAction::Steps { .. } => {}
     }
+    check_rolled_back_work(&flow, &selections)?;
     check_overlap(ledger, action, &flow, &selections)?;
     if mutation::is(Mutation::RepairsTwice) {
         return Ok(flow);
@@ -65,8 +66,19 @@ fn flow_to_repair(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
 
 /// The load has failed, and the clean-up has removed its files. A plain resume would run the load without them. So the caller must name the
 /// step to begin with, and that must be of the first stage that runs (PROTOCOL I10).
-fn check_no_final_step_ran(flow: &Group, selections: &[Selection], from: Option<JobId>) -> Result<(), Unfit> {
-    let Some(final_step) = flow.members.iter().find(|step| step.stage().is_final() && step.verdict().result.has_run()) else {
+fn check_no_final_step_ran(ledger: &Ledger, flow: &Group, selections: &[Selection], from: Option<JobId>) -> Result<(), Unfit> {
+    let ordinary = flow.before(Stage::AfterFailure);
+    let runs_ordinary = selections[..ordinary.len()].iter().any(|selection| selection.is_selected());
+    let builds_on_success = runs_ordinary && ordinary.iter().any(|step| step.verdict().is_success());
+    let is_unclear = |step: &Member| match ledger.occurrences().undoes(step.job) {
+        Some(false) => false,
+        // It has left no success, unless it got the field only after it had run.
+        Some(true) => builds_on_success,
+        // The same for a handler that has lost the field since, or was deleted.
+        None => builds_on_success || !ordinary.iter().any(|step| step.is_rolled_back()),
+    };
+    let Some(final_step) = flow.members.iter().find(|step| step.stage().is_final() && step.verdict().result.has_run() && is_unclear(step))
+    else {
         return Ok(());
     };
     let first_stage = flow.members.iter().zip(selections).find(|(_, selection)| selection.is_selected()).map(|(step, _)| step.stage());
@@ -74,6 +86,21 @@ fn check_no_final_step_ran(flow: &Group, selections: &[Selection], from: Option<
         return Ok(());
     }
     Err(Unfit::FinalStepRan(final_step.job))
+}
+
+/// A roll-back has removed the load. A mark of the check after it would start the mail, and so would a repeat of the check. So a repair
+/// must also run or mark all work before its steps that was rolled back (PROTOCOL I13).
+fn check_rolled_back_work(flow: &Group, selections: &[Selection]) -> Result<(), Unfit> {
+    // For each step so far: whether it or one of its ancestors stays rolled back.
+    let mut is_gone: Vec<bool> = Vec::new();
+    for (step, selection) in flow.before(Stage::AfterFailure).iter().zip(selections) {
+        let lacks_ancestor = step.after.iter().any(|edge| is_gone.get(edge.step as usize) == Some(&true));
+        if lacks_ancestor && selection.is_selected() {
+            return Err(Unfit::ParentNotDone);
+        }
+        is_gone.push(lacks_ancestor || (step.is_rolled_back() && !selection.is_selected()));
+    }
+    Ok(())
 }
 
 /// The mail can't be repeated while the load before it has failed, unless the repair also runs the load.

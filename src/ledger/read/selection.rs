@@ -35,7 +35,9 @@ impl RepairAction {
             // A final step runs anew after any other work (PROTOCOL I10).
             let follows_work = steps[..flow.before(member.stage()).len()].iter().any(|step| step.is_selected());
             let is_anew = follows_work && !mutation::is(Mutation::KeepsFinalStep);
-            steps.push(if is_anew { Selection::Anew } else { self.select_step(flow, member, parents.unwrap_or(Selection::Kept)) });
+            let selection = if is_anew { Selection::Anew } else { self.select_step(flow, member, parents.unwrap_or(Selection::Kept)) };
+            // Nothing is left of a step that was rolled back, so its values are outdated too (PROTOCOL I13).
+            steps.push(if selection.is_selected() && member.is_rolled_back() { Selection::Anew } else { selection });
         }
         steps
     }

@@ -19,7 +19,7 @@ pub enum On {
     Failure,
     /// It has ended in any way, or was skipped.
     Done,
-    /// For a root: all ordinary steps have ended, and the flow has failed or is incomplete.
+    /// For a root: all ordinary steps have ended, and one has failed, or the flow was cancelled or replaced. A pause does not count.
     FlowFailure,
     /// For a root: all other steps have ended, in any way.
     FlowEnd,
@@ -59,6 +59,12 @@ impl On {
             On::FlowFailure => Stage::AfterFailure,
             On::FlowEnd => Stage::AtEnd,
         }
+    }
+
+    /// Whether a step with this edge is a handler, which may take work back.
+    #[doc(hidden)]
+    pub fn starts_handler(self) -> bool {
+        matches!(self, On::Failure | On::FlowFailure | On::FlowEnd)
     }
 
     /// Whether a step with this edge never runs in a flow that goes well.

@@ -1,8 +1,9 @@
 //! Rules for fields of a job that depend on each other. [`JobSpec`] has the rules for single fields.
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::{Action, EnvValue, JobSpec, Misfit, Retry, UnixMs, WhenClosed};
+use crate::{Action, EnvValue, JobSpec, Misfit, On, Retry, UnixMs, WhenClosed};
 
 use super::parameters::{self, Parameters};
 use super::request::template;
@@ -134,7 +135,7 @@ fn check_step(spec: &JobSpec) -> Result<(), Misfit> {
     Err(Misfit::value("after", format!("`{name}` too"), allowed))
 }
 
-/// The fields that only a root or a final step can have.
+/// The fields that only a root or a handler can have.
 fn check_place(spec: &JobSpec) -> Result<(), Misfit> {
     if spec.is_final_step() && spec.after.len() > 1 {
         Err(Misfit::value("after", "other entries beside `flow_failure` or `flow_end`", "only the root: such a step waits for all others"))
@@ -142,6 +143,8 @@ fn check_place(spec: &JobSpec) -> Result<(), Misfit> {
         Err(Misfit::value("same_worker", "a job with `after`", "`same_worker` on the root, where it covers all steps"))
     } else if spec.same_worker && spec.fan_out.is_some() {
         Err(Misfit::value("same_worker", "a job with `fan_out`", "a root that runs on one worker. Its steps can fan out"))
+    } else if spec.undoes.is_some() && !spec.after.iter().any(|edge| edge.on.starts_handler()) {
+        Err(Misfit::value("undoes", "a job that is no handler", "`undoes` on a step with `on: failure`, `flow_failure` or `flow_end`"))
     } else {
         Ok(())
     }
@@ -219,6 +222,11 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
     }
     if is_removed("schedule") || is_given(&"at") || is_given(&"after") {
         in_the_way.push("business_days");
+    }
+    let starts_handler = |edge: &Value| On::deserialize(&edge["on"]).is_ok_and(On::starts_handler);
+    let replaces_edges = patch.contains_key("after") || is_given(&"schedule") || is_given(&"at");
+    if replaces_edges && !patch.get("after").and_then(Value::as_array).is_some_and(|edges| edges.iter().any(starts_handler)) {
+        in_the_way.push("undoes");
     }
     object.retain(|name, _| !in_the_way.contains(&name.as_str()));
     if let (Some(Value::Object(fan_out)), Some(patch)) = (object.get_mut("fan_out"), patch.get("fan_out"))

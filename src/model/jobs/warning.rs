@@ -58,6 +58,7 @@ pub enum Code {
     MayRunTwice,
     StepRefusesValues,
     ParameterChoosesCode,
+    UndoesUnset,
     // From here on, the codes are not about a job.
     OddYaml,
     FileNotRead,

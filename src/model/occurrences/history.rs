@@ -11,6 +11,7 @@ use crate::{JobId, JobStep, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use super::occurrence::{CauseStep, MAY_BE_REPAIRED, Occurrence, StepResult};
 use crate::runs::cause::Cause;
+use crate::runs::roll_back::RollBacks;
 use crate::runs::verdict::{OccurrenceResult, Verdict};
 
 /// The edges between today's jobs. They stand in where a root has no flow on record.
@@ -46,6 +47,24 @@ impl Family {
 
     pub fn of(&self, job: JobId) -> Option<&Occurrence> {
         self.occurrences.iter().find(|occurrence| occurrence.job_id == job)
+    }
+
+    /// The steps whose work a handler has taken back, so that a repair must run them anew, with all their parts. A fan-out that has not
+    /// succeeded is among them if it has lost a part. That shows only if the family has all parts.
+    #[doc(hidden)]
+    pub fn rolled_back_steps(&self) -> BTreeSet<JobId> {
+        let roll_backs = RollBacks::among(self.runs.iter());
+        // A success that came after its loss has the reason in its own row (PROTOCOL F3).
+        let is_lost = |run: &Run| roll_backs.have_taken(run) || run.reason == Some(Reason::RolledBack);
+        let mut steps = BTreeSet::new();
+        for it in &self.occurrences {
+            let Some(run) = self.run(it.run_id).filter(|run| run.job_id == it.job_id) else { continue };
+            let lacks_parts = run.has_parts() && run.state != RunState::Succeeded;
+            if is_lost(run) || lacks_parts && parts_of(run, &self.runs).into_values().any(is_lost) {
+                steps.insert(it.job_id);
+            }
+        }
+        steps
     }
 
     /// The last backfill of this time.
@@ -128,7 +147,8 @@ pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
 /// The occurrence of a fan-out of which only some parts have outlived their ledger.
 fn of_stray_parts<'a>(parts: impl Iterator<Item = &'a Run>) -> Option<Occurrence> {
     let part = parts.max_by_key(|part| (!part.state.is_final(), part.state.is_failure(), part.id))?;
-    Some(Line { runs: vec![part], steps: BTreeMap::from([(0, part)]) }.occurrence(part, Verdict::of_stray_part(part)))
+    let line = Line { runs: vec![part], steps: BTreeMap::from([(0, part)]), roll_backs: RollBacks::default() };
+    Some(line.occurrence(part, Verdict::of_stray_part(part)))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,6 +224,7 @@ struct Line<'a> {
     runs: Vec<&'a Run>,
     /// The try that counts for each step.
     steps: BTreeMap<u32, &'a Run>,
+    roll_backs: RollBacks,
 }
 
 impl<'a> Line<'a> {
@@ -219,7 +240,8 @@ impl<'a> Line<'a> {
                 steps.insert(step_of(run), run);
             }
         }
-        Line { runs, steps }
+        let roll_backs = RollBacks::among(runs.iter().copied());
+        Line { runs, steps, roll_backs }
     }
 
     /// The line with the highest rank gives the result: an open one, the last that has started, the fire itself, or the first repair.
@@ -248,6 +270,9 @@ impl<'a> Line<'a> {
         // The attempt before this one would count.
         if run.trigger == Trigger::Retry && !counts(run) {
             return Verdict::NO_RECORD;
+        }
+        if self.roll_backs.have_taken(run) {
+            return Verdict::ROLLED_BACK;
         }
         let own = Verdict::of_run(run);
         if !needs_parts(run) {

@@ -56,7 +56,7 @@ pub enum Cause {
     Restored,
     /// The history lacks some of its steps.
     NoRecord,
-    /// A lost command succeeded, but its steps with `on: failure`, or final steps, may have undone its work.
+    /// A command succeeded, but a handler with `undoes: true` has taken its work back. Or a handler got its turn while it counted as lost.
     RolledBack,
     /// A command found nothing to do (`idle_exit_codes`).
     Idle,
@@ -140,7 +140,7 @@ impl Cause {
             Cause::MarkedDone => "was marked as done by hand",
             Cause::Restored => "may or may not have run, because the server was restored from an earlier backup, or has lost its ledger",
             Cause::NoRecord => "has no record of some of its work",
-            Cause::RolledBack => "was lost, and its steps for a failure may have undone the success that its worker reported later",
+            Cause::RolledBack => "succeeded, but a handler has rolled its work back, or may have",
             Cause::Idle => "had nothing to do",
             Cause::WorkGone => "found nothing to do, although an earlier try had found work for later steps",
         }

@@ -78,6 +78,8 @@ fn skipped(run: &Run) -> String {
         (Some(Reason::Unknown), _) => {
             "It is unknown whether it ran, because the server was restored from an earlier backup, or has lost its ledger.".to_owned()
         }
+        // It stands in for the row of a success, which the ledger no longer has.
+        (Some(Reason::RolledBack), _) => Verdict::ROLLED_BACK.sentence(None),
         (Some(Reason::FlowLost), _) => "It is unknown whether it ran, because the record of its flow is lost.".to_owned(),
         (Some(Reason::Requested), None) => "It was skipped, because somebody asked to skip it.".to_owned(),
         (Some(reason @ (Reason::Overlap | Reason::Paused)), _) => format!("It was skipped, because {}.", because(reason)),
@@ -130,7 +132,7 @@ pub fn because(reason: Reason) -> &'static str {
         Reason::Needs => "a job in `needs` did not succeed within `wait_max_s`",
         Reason::Calendar => "its calendar was closed",
         Reason::FlowLost => "the rest of its flow was lost with the data of the controllers",
-        Reason::RolledBack => "it had been given up as lost, and its steps for a failure may have undone its work",
+        Reason::RolledBack => "a handler has rolled its work back, or may have",
         Reason::Idle => "it had nothing to do",
         Reason::WorkGone => "it found nothing to do, although an earlier try had found work for later steps",
     }

@@ -204,7 +204,7 @@ pub enum Reason {
     Calendar,
     /// It succeeded, but the controllers had lost their data, and with it the other steps or parts of its flow.
     FlowLost,
-    /// It succeeded, but it had been given up as lost, and its steps with `on: failure`, or final steps, had got their turn.
+    /// It succeeded, but a handler has taken its work back, or got its turn while the run counted as lost.
     RolledBack,
     /// It succeeded, and found nothing to do (`idle_exit_codes`).
     Idle,
@@ -352,6 +352,11 @@ pub struct Run {
     #[serde(default, with = "outside_ledger", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub image_digest: Option<String>,
+    /// The run has started with `undoes: true` in a flow that was not done, so the work before it is rolled back. Only if that is so, and
+    /// only after the run has ended.
+    #[serde(default, with = "outside_ledger", skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(with = "bool")]
+    pub rolls_back: bool,
     /// The place of the run in a flow or a fan-out. null: it belongs to none.
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "Option<Membership>")]
@@ -439,6 +444,7 @@ impl Run {
             memory_peak_bytes: None,
             secrets: Vec::new(),
             image_digest: None,
+            rolls_back: false,
             output_bytes: 0,
             output_truncated: false,
             output_missing: None,

@@ -101,6 +101,9 @@ impl Verdict {
     pub const AFTER_IDLE: Verdict = Verdict::new(Excused, Cause::Idle);
     pub const NOT_NEEDED: Verdict = Verdict::new(Excused, Cause::NotNeeded);
     pub const NO_RECORD: Verdict = Verdict::new(Unknown, Cause::NoRecord);
+    /// A success that a handler has taken back (PROTOCOL I13). Nothing has failed in this step, so it starts no handler of its own.
+    #[doc(hidden)]
+    pub const ROLLED_BACK: Verdict = Verdict::new(Incomplete, Cause::RolledBack);
 
     pub const fn new(result: OccurrenceResult, cause: Cause) -> Verdict {
         Verdict { result, cause: Some(cause), step: 0 }
@@ -174,7 +177,12 @@ impl Verdict {
                 (On::Failure, Some(parent)) => !matches!(parent.result, Failed | Open | Unknown),
                 (On::Success, Some(parent)) => *parent == Verdict::NOT_NEEDED,
                 (On::FlowFailure, _) => {
-                    !Verdict::calls_for_roll_back(&distinct) && !matches!(Verdict::of_flow(&distinct).result, Open | Unknown)
+                    // Below level 8, a pause called for it too. Only its own reason shows which rule has held.
+                    let is_called = match own.cause {
+                        Some(Cause::Upstream) => Verdict::calls_for_roll_back(&distinct),
+                        _ => Verdict::is_broken_off(&distinct),
+                    };
+                    !is_called && !matches!(Verdict::of_flow(&distinct).result, Open | Unknown)
                 }
                 (On::Done | On::FlowEnd, _) | (_, None) => false,
             };
@@ -212,16 +220,28 @@ impl Verdict {
         }
         let lacking = numbered().filter(|step| step.has_work_left() && !mutation::is(Mutation::SkippedStepIsDone));
         let lacking = lacking.map(|step| Verdict { result: Incomplete, ..step });
-        // A step that only followed another one explains nothing.
-        let culprit = lacking.min_by_key(|step| (step.cause == Some(Cause::Upstream), step.intent()));
+        // A step that only followed another one explains nothing, and one that was rolled back hides the cause of that.
+        let culprit =
+            lacking.min_by_key(|step| (step.cause == Some(Cause::Upstream), step.cause == Some(Cause::RolledBack), step.intent()));
         // An idle step that leaves out no other one takes nothing from its flow.
         let is_idle = steps.first() == Some(&Verdict::IDLE) || steps.contains(&Verdict::AFTER_IDLE);
         let remarkable = if is_idle { Cause::Idle } else { Cause::MarkedDone };
         culprit.or_else(|| numbered().find(|step| step.cause == Some(remarkable))).unwrap_or(Verdict::DONE)
     }
 
-    /// Whether `flow_failure` holds after these steps. A repair that has only left steps out, or found nothing, has broken nothing.
+    /// Whether `flow_failure` holds after these steps. Whoever pauses or deletes a step has not asked to lose the work of the others.
     pub fn calls_for_roll_back(steps: &[Verdict]) -> bool {
+        let is_harmless = |step: &Verdict| match step.cause {
+            Some(Cause::Paused) => !mutation::is(Mutation::PauseRollsBack),
+            Some(Cause::Deleted | Cause::Upstream | Cause::WorkGone) => true,
+            _ => !step.has_work_left() || *step == Verdict::ROLLED_BACK,
+        };
+        Verdict::is_broken_off(steps) && !steps.iter().all(is_harmless)
+    }
+
+    /// Whether a flow has begun, and has stopped for any cause. A repair that has only left steps out, or found nothing, has broken nothing.
+    #[doc(hidden)]
+    pub fn is_broken_off(steps: &[Verdict]) -> bool {
         let is_broken = |step: &Verdict| step.has_work_left() && !matches!(step.cause, Some(Cause::Upstream | Cause::WorkGone));
         matches!(Verdict::of_flow(steps).result, Failed | Incomplete) && steps.iter().any(is_broken)
     }
@@ -275,13 +295,14 @@ impl Verdict {
         let Some(cause) = self.cause else {
             return if self.result == Done { "All its work is done." } else { "It has not ended." }.to_owned();
         };
-        let is_stopped = matches!(cause, Cause::Requested | Cause::Replaced | Cause::WorkerStopped);
+        let is_stopped = matches!(cause, Cause::Requested | Cause::Replaced | Cause::WorkerStopped | Cause::RolledBack);
+        let words = if (Verdict { step: 0, ..self }) == Verdict::ROLLED_BACK { "succeeded, but was rolled back" } else { cause.words() };
         match (self.step, step_name) {
             _ if self == Verdict::AFTER_IDLE => "It did not run, because an earlier step had nothing to do.".to_owned(),
-            (0, _) if self.result == Incomplete && !is_stopped => format!("A part of it {}.", cause.words()),
-            (0, _) => format!("It {}.", cause.words()),
-            (_, Some(name)) => format!("Its step `{name}` {}.", cause.words()),
-            (_, None) => format!("A later step {}.", cause.words()),
+            (0, _) if self.result == Incomplete && !is_stopped => format!("A part of it {words}."),
+            (0, _) => format!("It {words}."),
+            (_, Some(name)) => format!("Its step `{name}` {words}."),
+            (_, None) => format!("A later step {words}."),
         }
     }
 }

@@ -201,6 +201,10 @@ pub enum Mutation {
     IdleIsSuccess,
     /// PROTOCOL I12: steps go to any worker, although their root has `same_worker`.
     StepsScatter,
+    /// PROTOCOL I10: a paused step starts the roll-back of its flow.
+    PauseRollsBack,
+    /// PROTOCOL I13: work stays done after a handler with `undoes: true`.
+    KeepsRolledBackWork,
     /// PROTOCOL J6: every end of a scheduled run counts as its last success.
     CoversAnyEnd,
     /// PROTOCOL K1: a flow is done although a step was skipped.

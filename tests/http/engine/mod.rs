@@ -160,6 +160,7 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         memory_peak_bytes: None,
         secrets: Vec::new(),
         image_digest: None,
+        rolls_back: false,
         started_at: has_started.then_some(at),
         finished_at: state.is_final().then_some(at + 1),
         exit_code: (state == RunState::Succeeded).then_some(0),

@@ -3,6 +3,7 @@
 //! `site` is their server. The topics are `alarms`, `cautions`, `days`, `deadlines`, `fan_outs`, `flows`, `late`, `lists`, `marks`,
 //! `needs`, `parameters`, `repair`, `repairs`, `restarts`, `restored_repairs`, `steering`, `timers` and `unknown`.
 //! `advice` pastes the advised commands. `other_work` has manual runs and timers beside due times. `promises` has a random history.
+//! `roll_backs` has `undoes`, and the flows that a pause stops.
 
 mod advice;
 mod alarms;
@@ -24,6 +25,7 @@ mod repair;
 mod repairs;
 mod restarts;
 mod restored_repairs;
+mod roll_backs;
 mod site;
 mod steering;
 mod timers;

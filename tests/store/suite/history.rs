@@ -27,6 +27,7 @@ pub async fn a_run_reads_back_as_it_was_recorded<H: Harness>() {
         cpu_ms: Some(1_250),
         memory_peak_bytes: Some(5 << 30),
         image_digest: Some(format!("sha256:{}", "a".repeat(64))),
+        rolls_back: true,
         secrets: serde_json::from_str(r#"[{"path": "billing/db", "source": "stored", "changed_at": "2026-01-31T08:00:00Z"}]"#).unwrap(),
         staged_at: Some(UnixMs(12)),
         parameters: [("DAY".into(), "\"a\" \\0 \0 \u{1F552}".into()), ("EMPTY".into(), String::new())].into(),

@@ -196,6 +196,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         memory_peak_bytes: None,
         secrets: Vec::new(),
         image_digest: None,
+        rolls_back: false,
         started_at: Some(scheduled_at + 3),
         finished_at: Some(scheduled_at + 20),
         exit_code: Some(0),

@@ -15,6 +15,7 @@ use chrono_flow_interface::{EngineError, FailedFlows, FlowError, FlowsApi, Relat
 use chrono_flow_ledger::{Command, Ledger, OccurrenceCommand, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
+use chrono_flow_model::runs::roll_back;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{
     AuditObject, ErrorCode, Flow, Job, JobFlow, JobId, JobSpec, Lock, LockInfo, Reason, Run, RunId, RunState, Stage, UnixMs, Values,
@@ -46,6 +47,9 @@ impl FlowsApi for EngineHandle {
         };
         let rows = || stored.iter().flatten().chain(&live);
         let mut found = flow::view(&ledger, id, rows());
+        if let Some(flow) = &mut found {
+            roll_back::show_in(flow, rows());
+        }
         if let Some(flow) = found.as_mut().filter(|flow| flow.is_resumable) {
             old_defaults::show(&self.inner, &ledger, flow, &rows().map(|run| (run.id, run)).collect()).await;
         }

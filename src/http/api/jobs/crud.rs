@@ -271,6 +271,7 @@ async fn answer_changed(context: &Context, changed: Changed, old: Option<&Job>, 
     view.pending_revocations = changed.pending;
     let mut warnings = warnings_of_moves(context, &job, agenda).await;
     warnings.extend(lookup::warnings::of_changed(context, &job, old).into_iter().chain(dropped));
+    warnings.extend(super::dropped::of_edit(context, old, &job).await);
     warnings.extend(context.engine.for_cluster().hold().map(|_| {
         Code::OnHold
             .warn("No job runs, because the cluster is on hold after a restore.", "An admin ends that with `chrono-flow cluster resume`.")

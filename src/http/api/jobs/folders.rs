@@ -92,6 +92,9 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
 
 async fn change(context: &Context, path: String, folder: Folder, policy: Option<Policy>, requester: Requester) -> Answer {
     let mut warnings = if folder.pause.is_some() { super::pauses::of_folder(context, &path).await } else { Vec::new() };
+    if folder.pause.is_none() && set_on(context, &path).await?.pause.is_some() {
+        warnings = super::dropped::of_folder(context, &path).await;
+    }
     let has_policy = policy.is_some();
     save(context, &path, folder, policy, requester).await?;
     if has_policy {

@@ -6,11 +6,11 @@ use crate::apply::run_end::Sequel;
 use crate::apply::turn::Turn;
 use crate::apply::{facts, health, runs};
 use crate::command::Effect;
-use crate::groups::{Broken, End, Group, GroupId, Member, MemberId, Obstacle, RoundKind, derived_id};
+use crate::groups::{Broken, End, Finals, Group, GroupId, Member, MemberId, Obstacle, RoundKind, derived_id};
 use crate::open_run::OpenRun;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Stage, Trigger, UnixMs, Values};
+use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Stage, Trigger, UnixMs, Values, Verdict, level};
 
 use super::overlap::meet_overlap;
 use super::result::conclude;
@@ -155,6 +155,9 @@ fn end_without_start(ledger: &Ledger, at: UnixMs, id: MemberId, run: &OpenRun) -
     if let Some(cause) = cause_in_earlier_steps(ledger, group, member, is_owed) {
         return Ok(Some(skipped(Reason::Upstream, Some(cause), at)));
     }
+    if is_uncalled_roll_back(ledger, id.group.flow, group, member) {
+        return Ok(Some(skipped(Reason::Upstream, Some("no step has failed".into()), at)));
+    }
     let Some(job) = ledger.packed_job(member.job) else { return Ok(Some(skipped(Reason::Deleted, None, at))) };
     if let Some(parent) = &member.missing_parent {
         return Ok(Some(skipped(Reason::Deleted, Some(format!("its parent `{parent}`, or a step before that, was deleted")), at)));
@@ -199,7 +202,7 @@ fn cause_in_earlier_steps(ledger: &Ledger, group: &Group, member: &Member, is_ow
     match group.obstacle(member) {
         Some(Obstacle::Parent(parent, end)) => {
             let name = ledger.packed_job(parent.job).map_or(&*parent.name, |job| job.head().name);
-            Some(format!("`{name}` {}", end.in_the_past()))
+            Some(format!("`{name}` {}", if parent.is_rolled_back() { "was rolled back".to_owned() } else { end.in_the_past() }))
         }
         Some(Obstacle::Idle) => Some("an earlier step had nothing to do".into()),
         Some(Obstacle::NoFailure) => Some("there is nothing to roll back".into()),
@@ -208,6 +211,16 @@ fn cause_in_earlier_steps(ledger: &Ledger, group: &Group, member: &Member, is_ow
         None if member.stage().is_final() => Some("no step before it has started".into()),
         None => None,
     }
+}
+
+/// Whether only a pause or a deletion has stopped the flow before this step with `flow_failure`. Somebody can still ask for that step
+/// alone (PROTOCOL I10).
+fn is_uncalled_roll_back(ledger: &Ledger, id: RunId, flow: &Group, member: &Member) -> bool {
+    if member.stage() != Stage::AfterFailure || ledger.level() < level::ROLL_BACKS {
+        return false;
+    }
+    let is_asked_for = ledger.flows.round(id).is_some_and(|round| round.finals == Finals::Alone);
+    !is_asked_for && !Verdict::calls_for_roll_back(&flow.ordinary_verdicts())
 }
 
 fn skipped(reason: Reason, error: Option<String>, at: UnixMs) -> Outcome {

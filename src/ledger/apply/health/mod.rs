@@ -9,6 +9,7 @@
 //! Beside that path:
 //! - `clock` has the messages that only the time causes. `deadlines` judges `finish_by`, for the jobs that `watches` finds.
 //! - `due_times` notes those that are not done, and tells of fires that give way to other work.
+//! - `half_done` tells of a flow that a pause has stopped.
 //! - `rise` takes over the troubles of level 6, and `history` those of a lost ledger. Both make `stand_ins` for what is not known.
 //! - `below_7` replaces all of this in a cluster of a lower level.
 
@@ -19,6 +20,7 @@ mod deadlines;
 mod digests;
 mod due_times;
 mod ends;
+mod half_done;
 mod history;
 mod judge;
 mod recovery;
@@ -37,5 +39,5 @@ pub(super) use ends::{fire_dropped, fire_skipped, forget_successes, judge_ends, 
 pub(super) use history::{judge_lost_work, note_newest_done, recall_troubles};
 pub(super) use judge::forget_job;
 pub(super) use rise::take_over_level_6;
-pub(super) use steps::flow_ended;
+pub(super) use steps::{flow_ended, steps_rolled_back};
 pub(super) use watches::{watch_folder, watch_job};

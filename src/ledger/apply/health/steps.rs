@@ -11,8 +11,12 @@ use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, Concern, JobId, OccurrenceResult, Run, RunId, RunState, UnixMs, Verdict, level};
 
+use super::half_done::tell_if_half_done;
 use super::judge::judge;
 use super::work::{Blame, Work};
+
+/// The ledger of a lower level wrote this for `rolled_back`, and two versions must come to the same messages.
+const ROLLED_BACK_BELOW_8: &str = "was lost, and its steps for a failure may have undone the success that its worker reported later";
 
 /// A flow with the verdicts on its steps.
 pub(super) struct FlowView {
@@ -158,6 +162,15 @@ pub(super) fn step_corrected(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, s
     Ok(())
 }
 
+/// Judges steps again whose success a handler has taken back (PROTOCOL I13). The root stands for the flow, which is not done anyway.
+pub(crate) fn steps_rolled_back(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, id: RunId, steps: &[u32]) -> Result<(), Broken> {
+    let view = FlowView::of(ledger, id)?;
+    for &step in steps.iter().filter(|step| **step > 0) {
+        judge_step(ledger, turn, at, &view, step, None)?;
+    }
+    Ok(())
+}
+
 fn judge_step(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, view: &FlowView, step: u32, row: Option<Arc<Run>>) -> Result<(), Broken> {
     let verdict = view.verdict(step)?;
     let job = view.flow.member(step as usize)?.job;
@@ -171,7 +184,8 @@ fn judge_step(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, view: &FlowView,
 
     let mut work = Work::of_step(ledger, at, MemberId::of_step(view.id, step), verdict, row)?;
     let is_stopped_with_flow = view.flow.stop.is_some() && verdict.concern() == Concern::GaveWay;
-    if is_stopped_with_flow || matches!(verdict.cause, Some(Cause::Upstream | Cause::NotNeeded | Cause::Deleted)) {
+    let is_rolled_back = view.flow.member(step as usize)?.is_rolled_back();
+    if is_stopped_with_flow || is_rolled_back || matches!(verdict.cause, Some(Cause::Upstream | Cause::NotNeeded | Cause::Deleted)) {
         work.blame = Some(view.blame(view.so_far)?);
     }
     judge(ledger, turn, &work);
@@ -192,7 +206,9 @@ fn judge_root(
     let root = MemberId::of_step(view.id, 0);
     let is_own_result = view.verdicts.len() <= 1 || (verdict.step == 0 && verdict.has_work_left());
     if is_own_result {
-        judge(ledger, turn, &Work::of_step(ledger, at, root, verdict, row)?);
+        let work = Work::of_step(ledger, at, root, verdict, row)?;
+        judge(ledger, turn, &work);
+        tell_if_half_done(ledger, &view.flow, &view.verdicts, &work);
         return Ok(());
     }
 
@@ -212,9 +228,15 @@ fn judge_root(
         let name = ledger.packed_job(step.job).map_or(&*step.name, |job| job.head().name);
         let place = if verdict.step > 0 { "later in its flow, " } else { "" };
         run.state = if verdict.has_work_left() { RunState::Failed } else { RunState::Succeeded };
-        run.error = Some(format!("{place}{} {}", ledger.name_for(run.job_id, name), cause.words()));
+        let words = if cause == Cause::RolledBack && ledger.level() < level::ROLL_BACKS { ROLLED_BACK_BELOW_8 } else { cause.words() };
+        run.error = Some(format!("{place}{} {words}", ledger.name_for(run.job_id, name)));
+        // The flow has failed for that cause, whatever became of the root's own work.
+        if view.flow.member(0)?.is_rolled_back() {
+            run.reason = None;
+        }
         work.blame = Some(view.blame(verdict)?);
     }
     judge(ledger, turn, &work);
+    tell_if_half_done(ledger, &view.flow, &view.verdicts, &work);
     Ok(())
 }

@@ -17,6 +17,7 @@ use super::members::{member_ended, stop_group};
 use super::open::{open_run, remove_open, stop_waiting};
 use super::parameters::{keep_parameters, keep_used_parameters};
 use super::record::add_row;
+use super::roll_back::handler_ended;
 
 /// Ends an open run. A run that has fanned out only stops its parts, and is closed when they have ended.
 pub(crate) fn end_run(ledger: &mut Ledger, turn: &mut Turn, run: &OpenRun, outcome: &Outcome, sequel: Sequel) {
@@ -43,6 +44,7 @@ pub(crate) fn close(ledger: &mut Ledger, turn: &mut Turn, run: &OpenRun, outcome
         facts::hand_on_to_retry(ledger, &end, retry);
     }
     keep_used_parameters(ledger, run);
+    handler_ended(ledger, turn, &end);
 
     // Then the run becomes a row. Health still reads its facts, so those go last.
     remove_open(ledger, turn, run);

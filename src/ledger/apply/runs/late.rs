@@ -25,7 +25,7 @@ pub(crate) fn correct(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, mut row:
     }
     keep_first_times(ledger, &mut row);
     devalue_success(ledger, &mut row);
-    if row.state == RunState::Succeeded && row.reason != Some(Reason::RolledBack) {
+    if row.state == RunState::Succeeded && row.reason != Some(Reason::RolledBack) && !is_taken_back(ledger, &row) {
         let member = take_late_success(ledger, turn, at, &row);
         if !row.is_idle() {
             note_for_later_runs(ledger, turn, at, &row, member);
@@ -35,6 +35,12 @@ pub(crate) fn correct(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, mut row:
     add_row(ledger, turn, row.clone());
     health::row_corrected(ledger, &row);
     Reply::Done
+}
+
+/// A success that a handler has taken back must not count again when its output arrives (PROTOCOL I13).
+fn is_taken_back(ledger: &Ledger, row: &Run) -> bool {
+    let member = ledger.flows.member_of_row(row, ledger.level()).and_then(|id| ledger.flows.member(id));
+    member.is_some_and(|member| member.is_rolled_back())
 }
 
 /// Each report of one outcome is adjusted to the worker's clock anew, and would move the times a little.
@@ -50,7 +56,8 @@ fn keep_first_times(ledger: &Ledger, row: &mut Run) {
 /// Marks the successes that don't do the work.
 fn devalue_success(ledger: &Ledger, row: &mut Run) {
     // The loss has started a step with `on: failure`, which may have undone the work.
-    if row.state == RunState::Succeeded && ledger.level() >= level::LATE_SUCCESSES && ledger.flows.is_rolled_back(row) {
+    let may_undo = |handler| ledger.occurrences().undoes(handler) != Some(false);
+    if row.state == RunState::Succeeded && ledger.level() >= level::LATE_SUCCESSES && ledger.flows.is_rolled_back(row, &may_undo) {
         row.reason = Some(Reason::RolledBack);
     }
     // The same rule as in `failure_for_gone_work`, for an end that comes in time.

@@ -2,7 +2,7 @@
 //!
 //! - `open` opens runs, and lets fires wait. `parameters` keeps their values.
 //! - `reports` takes the ends that workers report, and `retry` decides about the next attempt. `cancel` takes runs back.
-//! - `end` closes every run, whatever has ended it. `members` tells its flow.
+//! - `end` closes every run, whatever has ended it. `members` tells its flow. `roll_back` takes back the work before a handler.
 //! - `late` corrects a run that was closed as lost. `record` keeps the rows until the database has them.
 
 mod cancel;
@@ -14,6 +14,7 @@ mod parameters;
 mod record;
 mod reports;
 mod retry;
+mod roll_back;
 
 pub(super) use cancel::{cancel, cancel_run, pause_runs, recall, recall_all, take_in};
 pub(super) use end::{close, end_run, end_waiting};

@@ -36,6 +36,7 @@ const FOLDS: &[(&str, &[&str])] = &[
     ),
     ("Locks and needed jobs", &["locks", "needs", "priority", "wait_max_s"]),
     ("Fan-out", &["fan_out", "same_worker"]),
+    ("Roll-back", &["undoes"]),
     ("Environment and parameters", &["env", "parameters", "user", "working_dir", "stdin"]),
     ("Resources", &["memory_max_bytes", "cpu_max", "processes_max", "max_output_bytes"]),
     ("Lost workers", &["on_worker_lost", "lost_after_s"]),

@@ -149,8 +149,10 @@ impl Planner<'_> {
         for occurrence in self.family.occurrences.iter().filter(|occurrence| occurrence.flow_id == Some(id)) {
             let Some(run) = self.counted_run(occurrence.job_id) else { continue };
             let mut end = End::of(run);
-            // Release 3 has stored fan-outs as successes although they lack parts. The repair must not keep those as done.
-            if run.state == RunState::Succeeded && !self.is_done(run.job_id) {
+            if self.is_rolled_back(run.job_id) {
+                end = end.rolled_back();
+            } else if run.state == RunState::Succeeded && !self.is_done(run.job_id) {
+                // Release 3 has stored fan-outs as successes although they lack parts. The repair must not keep those as done.
                 end.state = RunState::Cancelled;
             }
             steps.push(ended_member(run, end));

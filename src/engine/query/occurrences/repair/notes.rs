@@ -66,15 +66,21 @@ impl Planner<'_> {
             // The roll-back of a fan-out may have undone the parts that had succeeded.
             let is_roll_back = step.member.after.iter().any(|edge| edge.on == On::Failure);
             let may_undo = step.is_final() || (keeps_parts && is_roll_back);
-            if may_undo && self.has_started_in(draft.id, step.job()) {
+            if may_undo && self.has_unclear_run(draft.id, step.job()) {
                 names.push(self.name(step.member));
             }
         }
         names
     }
 
-    fn has_started_in(&self, flow: RunId, job: JobId) -> bool {
-        let started = self.family.runs.iter().filter(|run| run.job_id == job && run.started_at.is_some());
+    /// Whether a handler has started in this flow, and neither its job nor its row says what it has undone.
+    fn has_unclear_run(&self, flow: RunId, job: JobId) -> bool {
+        match self.ledger.occurrences().undoes(job) {
+            Some(false) => return false,
+            Some(true) if !self.root.verdict().has_work_left() => return false,
+            Some(true) | None => {}
+        }
+        let started = self.family.runs.iter().filter(|run| run.job_id == job && run.started_at.is_some() && !run.rolls_back);
         started.filter_map(|run| run.flow.as_ref()).any(|place| place.id == flow)
     }
 

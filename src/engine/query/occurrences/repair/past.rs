@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono_flow_ledger::{End, Group, Member, PastFlow, RepairAction};
 use chrono_flow_model::jobs::folder::split;
 use chrono_flow_model::occurrences::history::parts_of;
+use chrono_flow_model::runs::roll_back::RollBacks;
 use chrono_flow_model::{JobId, On, Run, Trigger, Values, Verdict, WorkerId};
 
 use super::draft::{Draft, Step, ended_member};
@@ -71,12 +72,14 @@ impl Planner<'_> {
     /// The parts of each fan-out that has not succeeded, by step. A repair needs them to keep those that are done.
     fn unfinished_fan_outs(&self, draft: &Draft) -> BTreeMap<u32, Group> {
         let mut fan_outs = BTreeMap::new();
+        let roll_backs = RollBacks::among(self.family.runs.iter());
+        let end_of = |part: &Run| if roll_backs.have_taken(part) { End::of(part).rolled_back() } else { End::of(part) };
         for step in draft.steps() {
             let Some(whole) = self.run_in_flow(step) else { continue };
             if !whole.has_parts() || step.member.has_succeeded() {
                 continue;
             }
-            let parts: Vec<_> = parts_of(whole, &self.family.runs).values().map(|part| ended_member(part, End::of(part))).collect();
+            let parts: Vec<_> = parts_of(whole, &self.family.runs).values().map(|part| ended_member(part, end_of(part))).collect();
             let has_all_parts = whole.flow.as_ref().and_then(|place| place.parts) == Some(parts.len() as u32);
             if has_all_parts {
                 fan_outs.insert(step.number, self.group_of(parts, whole));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::query::occurrences::live::Today;
 use chrono_flow_ledger::{Ledger, Member};
 use chrono_flow_model::occurrences::history::{Edges, Family};
-use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs, Verdict};
 use uuid::Uuid;
 
 #[derive(Clone, Copy)]
@@ -67,7 +67,12 @@ impl Planner<'_> {
         let (Some(run), Some(occurrence)) = (self.counted_run(job), self.family.of(job)) else { return false };
         // If `load` fails, the occurrence of `extract` is `failed` too, but names `load` as the cause.
         let blames_later_step = occurrence.step.is_some();
-        run.state == RunState::Succeeded && (occurrence.result == OccurrenceResult::Done || blames_later_step)
+        run.state == RunState::Succeeded && (occurrence.result == OccurrenceResult::Done || blames_later_step) && !self.is_rolled_back(job)
+    }
+
+    /// Whether a step has succeeded as a whole, and a handler has taken that back (PROTOCOL I13).
+    pub(super) fn is_rolled_back(&self, job: JobId) -> bool {
+        self.root.steps.iter().any(|step| step.job_id == job && step.verdict() == Verdict::ROLLED_BACK)
     }
 
     /// Whether this is a manual run of which nobody knows if it began a flow. Neither a backup nor a worker can tell.
