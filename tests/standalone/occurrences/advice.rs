@@ -111,13 +111,17 @@ fn the_report_of_a_backfill_advises_the_repair_of_all_its_times() {
 #[test]
 fn the_digest_of_many_timers_advises_a_repair_that_takes_them_all() {
     const TIMERS: usize = 101;
-    let site = Site::new("{name: mail, overlap: allow, notify: {to: [ops], after_failures: 101}}");
+    let site = Site::new("{name: mail, overlap: allow, notify: {to: [ops]}}");
+    // The digest waits until all have failed. Its advice goes by the state at its delivery.
+    site.answer("ops", 503);
     site.set("mail", "fail");
     let (path, due) = (site.path("mail"), now_ms());
     for key in 0..TIMERS {
         site.admin.send(&format!("PUT {path}/timers/{key}"), json!({"at": instant(due)}), 201);
     }
-    let command = advised(&site.hears("ops", &["mail failure"])["text"], "--since");
+    site.has_metric("mail", "failures", TIMERS as u32);
+    site.answer("ops", 200);
+    let command = advised(&site.messages("ops", 1)[0]["data"]["text"], "--since");
     site.clear("mail", "fail");
     assert_eq!(advised(&site.why("mail", due)["advice"], "--all"), command);
 

@@ -292,7 +292,7 @@ fn each_kind_of_pause_names_the_waiting_run_that_it_drops() {
         assert_has(site.admin.send("POST /jobs/check", paused, 200), WARNING);
         let said = site.client().ok(&format!("{pause} 2>&1"));
         site.ends("a/pay", due, "excused paused");
-        [WARNING, &format!("run repeat {}", site.run_id("a/pay", due))].into_iter().for_each(|part| assert_has(&said, part));
+        [WARNING, &format!("repair a/pay --run {}", site.run_id("a/pay", due))].into_iter().for_each(|part| assert_has(&said, part));
         site.client().ok(resume);
         dropped.push(due);
     }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::advice::advised;
+use super::advice::{advised, paste_twice};
 use super::cautions::plan_page;
 use super::site::{NEVER, Site, assert_has};
 use crate::server::eventually;
@@ -285,12 +285,12 @@ fn a_pause_of_a_folder_names_the_flow_that_it_cuts_short_and_its_repair() {
     let run = site.run_id("shop/pay", due);
     eventually("it runs", || (site.admin.get(&format!("/runs/{run}"))["state"] == "running").then_some(()));
 
-    let command = format!("run repeat {run} --rest");
+    let command = format!("repair shop/pay --run {run}");
     assert_has(site.client().ok("folder pause shop 2>&1"), &command);
     site.clear("shop/pay", "hold");
     site.ends("shop/book", due, "excused");
     site.unpause("shop");
-    site.client().ok(&format!("{command} --wait"));
+    paste_twice(&site, &command);
     assert_eq!(["shop/pay", "shop/book"].map(|command| site.done(command)), [[due], [due]]);
 }
 

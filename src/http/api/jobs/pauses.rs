@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::auth::guard::AllowedChange;
 use crate::context::Context;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::{Code, Job, JobId, JobSpec, Run, RunState, Trigger, Warning, limits};
 use chrono_flow_store::{RunFilter, RunSelection};
 
@@ -23,8 +24,9 @@ pub async fn of_folder(context: &Context, path: &str) -> Vec<String> {
     warnings.extend(one_for_each_flow.into_values().map(|run| {
         format!(
             "The flow of `{}` is under way. Its steps in this folder are skipped if their turn comes during the pause. To run them \
-             later: `chrono-flow run repeat {} --rest`.",
-            run.job_name, run.id
+             later: `{}`.",
+            run.job_name,
+            repair_of(run)
         )
     }));
     warnings
@@ -71,10 +73,13 @@ fn dropped(context: &Context, open: &[Run]) -> impl Iterator<Item = Warning> {
             1 => format!("The pause drops the waiting run of `{}` for {due}. No message tells of that.", spec.name),
             count => format!("The pause drops {count} waiting runs of `{}`, the first for {due}. No message tells of that.", spec.name),
         };
-        let rest = if run.flow.as_ref().is_some_and(|place| place.step > 0 || place.part.is_some()) { " --rest" } else { "" };
         let others = if times.len() > 1 { " `job history` has the others." } else { "" };
-        Some(Code::RunDropped.warn(text, format!("To run it later: `chrono-flow run repeat {}{rest}`.{others}", run.id)))
+        Some(Code::RunDropped.warn(text, format!("To run it later: `{}`.{others}", repair_of(run))))
     })
+}
+
+fn repair_of(run: &Run) -> String {
+    Advice::repair(&run.job_name, Work::Run(run.id)).command
 }
 
 /// Timers wait, backfills are paused too, and a root that was started by hand runs. A retry leaves a failure, which is told.
