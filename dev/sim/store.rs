@@ -219,10 +219,11 @@ impl Kept {
             record.run.backfill_id = record.run.backfill_id.or_else(|| self.rows.get(&record.run.id)?.1.backfill_id);
             record.run.flow = record.run.flow.or_else(|| self.rows.get(&record.run.id)?.1.flow.clone());
             record.run.key = record.run.key.or_else(|| self.rows.get(&record.run.id)?.1.key.clone());
-            // These three are one column in SQL, which stays if the correction has none of them.
-            let Run { parameters, secrets, image_digest, .. } = &mut record.run;
-            if let Some((_, stored)) = self.rows.get(&id).filter(|_| parameters.is_empty() && secrets.is_empty() && image_digest.is_none())
-            {
+            // These four are one column in SQL, which stays if the correction has none of them.
+            let Run { parameters, secrets, image_digest, rolls_back, .. } = &mut record.run;
+            let has_none = parameters.is_empty() && secrets.is_empty() && image_digest.is_none() && !*rolls_back;
+            if has_none && let Some((_, stored)) = self.rows.get(&id) {
+                *rolls_back = stored.rolls_back;
                 parameters.clone_from(&stored.parameters);
                 secrets.clone_from(&stored.secrets);
                 image_digest.clone_from(&stored.image_digest);

@@ -91,7 +91,7 @@ impl Rules {
             }
             Step::ComeDue if world.fire == Run::Unasked => {
                 let meets_repair = world.repairs.contains(&Run::Running);
-                let is_skipped = !is_free && !(meets_repair && self.holds_fires);
+                let is_skipped = !(is_free || meets_repair && self.holds_fires);
                 world.fire = if is_skipped { Run::Ended } else { Run::Waiting };
                 world.has_skipped_for_repair = is_skipped && meets_repair;
             }

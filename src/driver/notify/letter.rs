@@ -295,6 +295,7 @@ fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
         (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
         (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Unknown => Some(format!("{name} may not be done")),
+        (_, Event::Missed, Some(Cause::Paused)) if work.result == OccurrenceResult::Incomplete => Some(format!("{name} is half done")),
         (_, Event::Missed, Some(Cause::Replaced)) => Some(format!("{name} keeps being replaced")),
         (_, Event::Missed, _) if work.result == OccurrenceResult::Incomplete => Some(format!("A part of {name} keeps being skipped")),
         _ => None,

@@ -9,7 +9,7 @@ use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_ledger::{End, Group, Ledger, Member};
 use chrono_flow_model::runs::flow::flow_result;
 use chrono_flow_model::runs::verdict::Idleness;
-use chrono_flow_model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Stage, Step, StepEdge, Trigger, UnixMs, Verdict};
+use chrono_flow_model::{Flow, JobId, Membership, Part, Reason, Run, RunId, RunState, Stage, Step, StepEdge, Trigger, UnixMs, Verdict};
 
 /// The runs of a flow that are open or not recorded yet.
 pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
@@ -160,7 +160,8 @@ fn slowest_path(steps: &[Step]) -> Vec<u32> {
 pub fn failed_since(ledger: &Ledger, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
     let mut found = BTreeMap::new();
     for (ended_at, group) in ledger.occurrences().kept_flows().take_while(|(ended_at, _)| *ended_at >= since) {
-        if let Some(root) = group.ends().next().filter(|root| root.state == RunState::Succeeded)
+        let has_succeeded = |root: &End| root.state == RunState::Succeeded || root.reason == Some(Reason::RolledBack);
+        if let Some(root) = group.ends().next().filter(has_succeeded)
             && group.state() == RunState::Failed
         {
             found.entry(group.job()).or_insert(FailedFlows { count: 0, newest: (ended_at, root.run) }).count += 1;

@@ -1,8 +1,9 @@
 //! Chooses the steps that `repair` runs (PROTOCOL K8).
 
 use chrono_flow_ledger::{Group, Member, Selection};
+use chrono_flow_model::runs::roll_back::takes_back;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Cause, JobId, OccurrenceResult, On, Run, Stage, Verdict};
+use chrono_flow_model::{JobId, OccurrenceResult, On, Run, Stage, Verdict};
 
 use super::planner::{Planner, has_started_command};
 
@@ -71,6 +72,7 @@ impl<'a> Choice<'a> {
 impl Planner<'_> {
     /// The steps in `from` start over.
     pub(super) fn choose<'a>(&self, flow: &'a Group, from: &[JobId]) -> Choice<'a> {
+        let rolled_back = self.family.rolled_back_steps();
         let mut choice = Choice(Vec::new());
         for member in &flow.members {
             let verdict = self.verdict_of_step(member.job);
@@ -78,7 +80,7 @@ impl Planner<'_> {
             // In a new flow, a step has no end yet. Its edges may hold there.
             let was_not_needed = member.end.is_some() && verdict.is_some_and(|verdict| !verdict.has_work_left());
             let starts_over = from.contains(&member.job)
-                || self.was_rolled_back(member, verdict)
+                || rolled_back.contains(&member.job)
                 || choice.parents(member).any(|(_, parent)| parent.starts_over);
 
             let handles_new_work = match member.stage() {
@@ -114,32 +116,14 @@ impl Planner<'_> {
         self.root.steps.iter().find(|step| step.job_id == job).map(|step| step.verdict())
     }
 
-    /// A fan-out that has failed keeps that result, although a handler has taken back its good parts.
-    fn was_rolled_back(&self, step: &Member, verdict: Option<Verdict>) -> bool {
-        let Some(verdict) = verdict else { return false };
-        if verdict.cause == Some(Cause::RolledBack) {
-            return true;
-        }
-        let is_half_done = verdict.has_work_left() && self.counted_run(step.job).is_some_and(Run::has_parts);
-        is_half_done && self.handlers_after(step.job).any(|handler| self.undoes(handler) == Some(true))
-    }
-
     /// The runs of handlers that have started after the last try of a step, and may have taken back its work.
     pub(super) fn handlers_after(&self, job: JobId) -> impl Iterator<Item = &Run> {
         let own = self.counted_run(job).and_then(|run| run.flow.as_deref());
         self.family.runs.iter().filter(move |run| {
             let (Some(own), Some(place)) = (own, run.flow.as_deref()) else { return false };
-            let is_about_it = if Stage::of(&place.after).is_final() {
-                !Stage::of(&own.after).is_final()
-            } else {
-                place.after.iter().any(|edge| edge.on == On::Failure && edge.step == own.step)
-            };
+            let is_handler = place.after.iter().any(|edge| edge.on.starts_handler());
+            let is_about_it = is_handler && takes_back(&place.after, own.step, Stage::of(&own.after));
             has_started_command(run) && is_about_it && place.id == own.id && place.resumes >= own.resumes
         })
-    }
-
-    /// What the job of a handler says today. So an edit answers the doubt about work that has failed before it.
-    pub(super) fn undoes(&self, handler: &Run) -> Option<bool> {
-        self.ledger.job(handler.job_id)?.spec.undoes
     }
 }

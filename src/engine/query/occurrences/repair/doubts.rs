@@ -139,7 +139,8 @@ impl Planner<'_> {
         if choice.expected().any(|step| !step.member.stage().is_final()) {
             for step in choice.steps().filter(|step| step.is_kept_success() || self.keeps_parts(step)) {
                 let mut handlers = self.handlers_after(step.member.job);
-                if let Some(handler) = handlers.find(|handler| self.undoes(handler) != Some(false)) {
+                // This asks today's job, so that an edit also answers the doubt about work that has failed before it.
+                if let Some(handler) = handlers.find(|handler| self.ledger.occurrences().undoes(handler.job_id) != Some(false)) {
                     let text = format!("`{}` has run, and may have undone work that this repair would keep.", handler.job_name);
                     return Some((text, Some(self.name(step.member))));
                 }
