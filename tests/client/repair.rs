@@ -192,7 +192,7 @@ fn a_repeat_on_an_older_server_loses_no_guard_in_silence() {
     has(&older.fails(1, &words("repair load")), &["too old"]);
     has(&older.fails(0, &["run", "repeat", &run]), &["warning: the server could not check"]);
     eventually("the repeat is done", || (results(&shell, "extract") == ["done"]).then_some(()));
-    has(&older.fails(1, &["run", "repeat", &run]), &["too old to check", "--unknown"]);
+    has(&older.fails(1, &["run", "repeat", &run, "--unknown"]), &["a repair has done this work since"]);
     let is_unguarded = |request: &&String| request.contains("/repeat ") && !request.contains("guards");
     assert_eq!(requests.lock().unwrap().iter().filter(is_unguarded).count(), 1);
 }

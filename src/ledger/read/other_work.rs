@@ -78,7 +78,9 @@ impl Occurrences<'_> {
 
         let is_like_fire = |id: RunId| {
             let has_other_parameters = values_of(ledger, job, id).is_some_and(|(first, values)| self.has_other_parameters(first, values));
-            runs_all_steps(ledger, job, id) && !has_other_parameters
+            // Its root has got its result already: a step has failed, and only a handler or another branch still runs.
+            let has_failed = ledger.flows.round(ledger.flows.flow_or_run(id)).is_some_and(|round| round.judged.contains(&0));
+            runs_all_steps(ledger, job, id) && !has_other_parameters && !has_failed
         };
         found.into_iter().map(|(id, due)| OtherWork { due, is_like_fire: is_like_fire(id) }).collect()
     }

@@ -60,7 +60,7 @@ impl Family {
         for it in &self.occurrences {
             let Some(run) = self.run(it.run_id).filter(|run| run.job_id == it.job_id) else { continue };
             let lacks_parts = run.has_parts() && run.state != RunState::Succeeded;
-            if is_lost(run) || lacks_parts && parts_of(run, &self.runs).into_values().any(is_lost) {
+            if is_lost(run) || lacks_parts && parts_of(run, &self.runs).into_values().any(|part| roll_backs.have_taken(part)) {
                 steps.insert(it.job_id);
             }
         }

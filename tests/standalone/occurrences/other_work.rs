@@ -229,6 +229,16 @@ fn a_fire_is_told_if_the_run_that_was_to_do_its_work_is_cancelled() {
 }
 
 #[test]
+fn a_fire_is_told_if_the_flow_in_its_way_has_failed_already() {
+    let site = Site::new(&format!("{ETL}\n{{name: tell, after: [{{job: load, on: failure}}]}}"));
+    site.set("load", "fail");
+    site.set("tell", "hold");
+    site.run("extract");
+    site.hears("ops", &["extract failure"]);
+    assert_gave_way(&site, skipped_fire(&site));
+}
+
+#[test]
 fn a_fire_is_not_told_if_the_next_one_comes_within_an_hour() {
     let site = Site::new(ETL);
     site.patch("extract", json!({"schedule": schedule_for(now_ms() + 3_000_000)}));

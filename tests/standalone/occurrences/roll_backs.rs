@@ -276,3 +276,14 @@ fn only_a_handler_has_the_field() {
     assert_eq!(site.patch("etl/undo", json!({"after": [{"job": "etl/load", "on": "failure"}]}))["undoes"], true);
     assert_eq!(site.patch("etl/undo", json!({"after": ["etl/load"]}))["undoes"], Value::Null);
 }
+
+#[test]
+fn work_that_a_clean_up_takes_back_after_a_pause_is_told() {
+    let site = Site::new(
+        "{name: load, notify: {to: [ops]}}
+         {name: mail, after: [load], is_enabled: false}
+         {name: tidy, after: [{job: load, on: flow_end}], undoes: true}",
+    );
+    site.fire_to("load", "incomplete paused");
+    assert_has(&site.hears("ops", &["load missed"])["text"], "taken back");
+}

@@ -1,7 +1,7 @@
 //! Tells the targets of a root that a pause has stopped its flow half way (PROTOCOL I10).
 //!
 //! A pause is a request, so most flows that it stops send no message. But the author of a step with `flow_failure` wants all of the work
-//! or none, and a pause does not start that step.
+//! or none, and a pause does not start that step. A clean-up runs also after a pause, and may take the first half back.
 
 use std::sync::Arc;
 
@@ -24,14 +24,16 @@ pub(super) fn tell_if_half_done(ledger: &mut Ledger, flow: &Group, steps: &[Verd
     // After a cancellation beside the pause, the roll-back has run. If only a final step was paused, the work is whole.
     let ordinary = &steps[..flow.before(Stage::AfterFailure).len()];
     let has_roll_back = flow.members.iter().any(|step| step.stage() == Stage::AfterFailure);
-    if !has_roll_back || !Verdict::is_broken_off(ordinary) || Verdict::calls_for_roll_back(ordinary) {
+    let has_lost_work = flow.members.iter().any(|step| step.is_rolled_back());
+    if !(has_roll_back || has_lost_work) || !Verdict::is_broken_off(ordinary) || Verdict::calls_for_roll_back(ordinary) {
         return;
     }
 
     let mut work = work.clone();
     let run = Arc::make_mut(&mut work.run);
     let cause = run.error.take().unwrap_or_else(|| "a pause has skipped some of its parts".to_owned());
-    run.error = Some(format!("{cause}. So the flow is half done: a pause starts no roll-back"));
+    let effect = if has_lost_work { "its clean-up has taken back the work that was done" } else { "a pause starts no roll-back" };
+    run.error = Some(format!("{cause}. So the flow is half done: {effect}"));
 
     let is_beside_due_time = work.origin == RunOrigin::Manual
         && work.step.is_some_and(|step| ledger.occurrences().is_beside_due_time(work.job(), step.group.flow, work.at));

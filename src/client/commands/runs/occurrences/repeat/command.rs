@@ -32,27 +32,31 @@ pub fn repeat(api: &Api, screen: &Screen, typed: &str, mut asked: RepeatRun, unk
             send_with(Some(RepeatGuards { allow_unknown: unknown, allow_repaired: true }))
         }
         Err(failure) if failure.is(ErrorCode::UnknownField) => {
-            if !unknown && may_need_guards(api, &id) {
-                let cause = "this work may be done, and the server is too old to check that";
-                return Err(Failure::Failed(format!("{cause}. Upgrade it, or check the work and add --unknown")));
-            }
+            check_for_older_server(api, &id, &asked, unknown)?;
             send_with(None)
         }
         outcome => outcome,
     }
 }
 
-/// For a server of release 4, which has no guards: whether the record shows any sign that a repeat would do work twice.
-fn may_need_guards(api: &Api, id: &str) -> bool {
+/// A server of release 4 has no guards. So this refuses a repeat if the record shows a sign that it would do work twice.
+fn check_for_older_server(api: &Api, id: &str, asked: &RepeatRun, unknown: bool) -> Result<(), Failure> {
     let flow: Option<Flow> = waiting::read(api, &format!("/runs/{id}/flow"));
-    let mut parts = flow.iter().flat_map(|flow| &flow.steps).flat_map(|step| &step.parts);
-    if parts.any(|part| part.state.as_ref().is_some_and(|state| *state == RunState::Lost)) {
-        return true;
-    }
     let root = flow.as_ref().and_then(Flow::first_run).or(id.parse().ok().map(RunId));
-    let Some(work) = root.and_then(|root| waiting::occurrence(api, root)) else { return false };
+    let Some(work) = root.and_then(|root| waiting::occurrence(api, root)) else { return Ok(()) };
+
+    // Two people have pasted the command of one alert. That of release 4 can have `--unknown`.
     let is_repaired = work.result == OccurrenceResult::Done && work.is_repaired;
-    is_repaired || work.may_be_repaired || work.redone_by.is_some() || work.result == OccurrenceResult::Unknown
+    if is_repaired && asked.only.is_none() && !asked.rest && work.run_id.to_string() != id {
+        return Err(Failure::Failed(format!("a repair has done this work since. To run it once more, name its run: {}", work.run_id)));
+    }
+    let mut parts = flow.iter().flat_map(|flow| &flow.steps).flat_map(|step| &step.parts);
+    let runs_lost_parts = asked.rest && parts.any(|part| part.state.as_ref().is_some_and(|state| *state == RunState::Lost));
+    let may_be_done = runs_lost_parts || work.may_be_repaired || work.redone_by.is_some() || work.result == OccurrenceResult::Unknown;
+    if may_be_done && !unknown {
+        return Err(Failure::Failed("this work may be done. Check it. To repeat it, add --unknown".into()));
+    }
+    Ok(())
 }
 
 pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
