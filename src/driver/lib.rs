@@ -31,6 +31,7 @@ mod step_rules;
 mod turns;
 mod volatile;
 
+pub use monitor::late_runs::displaced_fires;
 pub use orders::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
 pub use recorder::rescue::rescue;
 pub use run_loop::{Parts, Surroundings, assemble, start};

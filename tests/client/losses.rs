@@ -134,7 +134,7 @@ fn a_one_time_job_whose_run_waits_is_exported_and_a_pause_warns() {
     has(&apply(&other.admin().shell, &export), &["2 created", "saved without `at`"]);
     has(&apply(&other.admin().shell, &export), &["no changes"]);
 
-    let repeat = format!("run repeat {}", job["last_run"]["id"].as_str().unwrap());
+    let repeat = format!("repair a/once --run {}", job["last_run"]["id"].as_str().unwrap());
     has(&shell.fails(0, &words("folder pause a")), &["drops the only run of `a/once`", &repeat]);
     shell.ok(&words("folder resume a"));
     assert_eq!(shell.json(&words("job show a/once"))["is_done"], false, "{}", shell.ok(&words("run list")));

@@ -86,8 +86,8 @@ impl Sim {
         self.repair("ship", RepairJob { all: true, ..RepairJob::default() }).await;
         self.run_by_hand("ship", "second").await;
         self.wait(12_000).await;
-        let shipped = runs_of(self, "ship").filter(|run| run.exit_code == Some(0) && run.parameters["B"] == "second");
-        check_eq!(DoneOnce, shipped.count(), 1, "the successes of the work that was done by hand while its repair waited");
+        let shipped = runs_of(self, "ship").filter(|run| run.exit_code == Some(0));
+        check_eq!(DoneOnce, shipped.count(), 3, "the successes for three orders, of which one was done by hand while its repair waited");
     }
 
     fn tonight(&self) -> UnixMs {

@@ -211,7 +211,7 @@ impl Sim {
         }
     }
 
-    /// Closes the messages that collect runs, removes the others, and asks for reminders.
+    /// Closes the messages that collect runs, removes the others, and asks for reminders and for the notices about displaced fires.
     fn send_messages(&mut self) -> Option<()> {
         let at = self.now();
         let ledger = &self.witness.ledger;
@@ -224,6 +224,10 @@ impl Sim {
         commands.extend(
             ledger.notifications().reminders(at).map(|job| ledger::Command::Occurrence(OccurrenceCommand::Remind { at, jobs: vec![job] })),
         );
+        let fires = chrono_flow_driver::displaced_fires(ledger);
+        if !fires.is_empty() {
+            commands.push(ledger::Command::Occurrence(OccurrenceCommand::Displaced { at, fires }));
+        }
         let leader = self.leader().filter(|_| !commands.is_empty())?;
         let node = self.controllers[&leader].life.as_ref()?.node.clone();
         self.ask(leader, async move |_, _| drop(node.propose(encode_entry(&commands)).await));

@@ -86,7 +86,7 @@ async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
 }
 
 /// The fires that have given way to other work, each with whether it is rare (PROTOCOL K3).
-fn displaced_fires(ledger: &Ledger) -> Vec<(JobId, UnixMs, bool)> {
+pub fn displaced_fires(ledger: &Ledger) -> Vec<(JobId, UnixMs, bool)> {
     let mut found = Vec::new();
     for (job, due, gave_way_at) in ledger.occurrences().displaced_fires().take(TOLD_MAX) {
         let next = ledger.packed_job(job).and_then(|job| search::next_run(ledger, &search::as_it_fires(ledger, job), due));

@@ -77,8 +77,11 @@ impl Advice {
         Advice { case: case.into(), command: repair_command(job, work, "") }
     }
 
-    pub fn force(job: &str, work: Work) -> Advice {
-        Advice { case: "To run it anyway".into(), command: repair_command(job, work, " --force") }
+    /// `from` and `is_again` are those of the request that was in doubt. Without them, the command would keep other work.
+    pub fn force(job: &str, work: Work, from: Option<&str>, is_again: bool) -> Advice {
+        let from = from.map(|step| format!(" {}", flag("--from", step))).unwrap_or_default();
+        let again = if is_again { " --again" } else { "" };
+        Advice { case: "To run it anyway".into(), command: repair_command(job, work, &format!("{from}{again} --force")) }
     }
 
     /// For work that a handler may have taken back, or whose values are gone.
@@ -153,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_name_that_looks_like_a_flag_comes_after_the_options() {
-        assert_eq!(Advice::force("etl/night load", Work::All).command, "chrono-flow repair 'etl/night load' --all --force");
-        assert_eq!(Advice::force("-load", Work::All).command, "chrono-flow repair --all --force -- -load");
+        assert_eq!(Advice::force("etl/night load", Work::All, None, false).command, "chrono-flow repair 'etl/night load' --all --force");
+        assert_eq!(Advice::force("-load", Work::All, None, false).command, "chrono-flow repair --all --force -- -load");
     }
 }

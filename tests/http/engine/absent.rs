@@ -206,11 +206,11 @@ impl OccurrencesApi for TestEngine {
     }
 
     async fn plan_repairs(&self, _: JobId, _: &RepairJob, _: Option<JobId>, _: &Requester) -> Result<Vec<PlannedRepair>, EngineError> {
-        refuse(NO_REPAIRS)
+        Ok(Vec::new())
     }
 
     async fn begin_repairs(&self, _: &mut [PlannedRepair], _: &Requester) -> Result<(), EngineError> {
-        refuse(NO_REPAIRS)
+        Ok(())
     }
 
     async fn repeat_timers(&self, _: JobId, _: RepeatTimers, _: Requester) -> Result<RepeatedTimers, EngineError> {

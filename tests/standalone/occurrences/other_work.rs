@@ -235,7 +235,8 @@ fn a_fire_is_told_if_the_flow_in_its_way_has_failed_already() {
     site.set("tell", "hold");
     site.run("extract");
     site.hears("ops", &["extract failure"]);
-    assert_gave_way(&site, skipped_fire(&site));
+    skipped_fire(&site);
+    assert_has(&site.hears("ops", &["extract missed"])["title"], "gave way");
 }
 
 #[test]

@@ -27,16 +27,19 @@ impl<'a> WayOut<'a> {
         }
         let padded = format!("{} ", advice.command);
         let has = |option: &str| padded.contains(&format!(" {option} "));
+        if has("--force") {
+            return Some(WayOut::Force);
+        }
         for step in &flow.steps {
             let (Some(job), Some(name)) = (step.job_id, &step.job_name) else { continue };
             if has(&flag("--from", name)) {
                 return Some(WayOut::RepairFrom(name));
             }
-            if has("--again") && !has("--force") && has(&format!("repair {}", operand(name))) {
+            if has("--again") && has(&format!("repair {}", operand(name))) {
                 return Some(WayOut::AgainFrom(job, name));
             }
         }
-        if has("--force") { Some(WayOut::Force) } else { None }
+        None
     }
 }
 

@@ -136,3 +136,27 @@ fn a_manual_run_of_any_step_that_would_run_is_a_doubt_which_its_mark_ends() {
     site.ends("extract", due, "failed");
     assert_eq!(site.repair_at("extract", due)["run"], json!(["load"]));
 }
+
+const WITH_ROLL_BACK: &str =
+    "{name: load}\n{name: publish, after: [load]}\n{name: undo, after: [{job: load, on: flow_failure}], undoes: true}";
+
+#[test]
+fn the_roll_back_of_a_manual_run_for_the_same_day_is_a_doubt() {
+    let site = Site::new(WITH_ROLL_BACK);
+    site.patch("publish", json!({"is_enabled": false}));
+    let due = site.fire_to("load", "incomplete paused");
+    site.patch("publish", json!({"is_enabled": true}));
+    site.set("publish", "fail");
+    site.run_to("load", "failed");
+    assert_has(site.doubts("load", due, "may_be_gone"), "has rolled back");
+}
+
+#[test]
+fn the_ways_out_keep_the_options_of_the_request_and_name_no_mark_that_would_be_refused() {
+    let site = Site::new(WITH_ROLL_BACK);
+    let due = site.fail_once("load", "publish");
+    site.run_to("publish", "done");
+    let problem = site.repair("load", json!({"when": [instant(due)], "from": "load"}), 409);
+    let commands = commands(&problem["occurrences"][0]["doubts"][0]);
+    assert!(matches!(commands[..], [force] if force.ends_with("--from load --force")), "{problem}");
+}

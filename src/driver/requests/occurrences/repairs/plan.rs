@@ -13,7 +13,7 @@ use chrono_flow_engine::query::occurrences::repair::{Context, Decision, Planner,
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_interface::{EngineError, FlowError, OccurrenceQuery, PlannedRepair, Requester};
 use chrono_flow_ledger::{QueuedRepair, Request, Rivals};
-use chrono_flow_model::occurrences::advice::Work;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, REPAIRS_MAX, RepairJob, RepairState};
 use chrono_flow_model::time::DAY_MS;
@@ -103,7 +103,8 @@ impl Planning<'_> {
         let others = self.redone.newest(&mut self.reader, root.job_id).await?;
         let own = Occurrence { run_id: plan.shown.run_id, ..root.clone() };
         let work = Work::of(&own, Some(&self.root));
-        let context = Context { job_name: &self.job.spec.name, work, others, redone };
+        let force = Advice::force(&self.job.spec.name, work, self.asked.from.as_deref(), self.asked.again);
+        let context = Context { job_name: &self.job.spec.name, work, force, others, redone };
         let planner = Planner { ledger: &self.reader.ledger, family, root, now: self.now };
         match planner.decide(&Wish { from: &self.from, is_again: self.asked.again, request }, &context) {
             Ok(Decision::Done) => plan.shown.state = RepairState::Done,

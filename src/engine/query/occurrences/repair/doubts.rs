@@ -6,7 +6,7 @@ use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::doubt::{Doubt, DoubtCode};
 use chrono_flow_model::occurrences::history::parts_of;
 use chrono_flow_model::schedule::{JobFires, LocalClock};
-use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, RepairRequest, Run, RunId, RunState, UnixMs, Values};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, RepairRequest, Run, RunId, RunState, UnixMs, Values};
 use uuid::Uuid;
 
 use super::choice::{Choice, Chosen};
@@ -18,6 +18,8 @@ pub struct Context<'a> {
     /// The job and the work, as the commands of the advice name them.
     pub job_name: &'a str,
     pub work: Work,
+    /// The command that repeats the request with `force`.
+    pub force: Advice,
     /// The occurrences of the root from the day before this one on, newest first.
     pub others: &'a [Occurrence],
     /// A manual run or a later timer that does or has done the same work.
@@ -42,7 +44,7 @@ impl Planner<'_> {
         past: Option<&PastFlow>,
         context: &Context<'_>,
     ) -> Vec<Doubt> {
-        let force = Advice::force(context.job_name, context.work);
+        let force = context.force.clone();
         let mut doubts = Vec::new();
         // Somebody who asks for done work once more knows that it is done.
         if self.root.result != OccurrenceResult::Done {
@@ -55,7 +57,7 @@ impl Planner<'_> {
                 doubts.push(Doubt { code, text, ways_out: self.mark(context).into_iter().chain([force.clone()]).collect() });
             }
         }
-        if let Some((text, first)) = self.why_kept_work_may_be_gone(choice, gone) {
+        if let Some((text, first)) = self.why_kept_work_may_be_gone(choice, gone, context) {
             let from = first.map(|step| match self.root.result {
                 OccurrenceResult::Done => Advice::again(&step, context.work),
                 _ => Advice::repair_from(context.job_name, context.work, &step),
@@ -127,7 +129,12 @@ impl Planner<'_> {
     }
 
     /// Returns the sentence, and the step from which a repair needs nothing that is gone.
-    fn why_kept_work_may_be_gone(&self, choice: &Choice<'_>, gone: Option<&GoneValue>) -> Option<(String, Option<String>)> {
+    fn why_kept_work_may_be_gone(
+        &self,
+        choice: &Choice<'_>,
+        gone: Option<&GoneValue>,
+        context: &Context<'_>,
+    ) -> Option<(String, Option<String>)> {
         let root = choice.steps().next().map(|root| self.name(root.member));
         if self.may_have_lost_values() {
             return Some((
@@ -144,12 +151,24 @@ impl Planner<'_> {
                     let text = format!("`{}` has run, and may have undone work that this repair would keep.", handler.job_name);
                     return Some((text, Some(self.name(step.member))));
                 }
+                if let Some(other) = context.others.iter().find(|other| self.has_rolled_back_same_work(other, step.member.job)) {
+                    let text = format!("The manual run at {} has rolled back work of the same day.", self.local_time(other.due_at));
+                    return Some((text, Some(self.name(step.member))));
+                }
             }
         }
         let gone = gone?;
         let step = choice.steps().find(|step| step.member.job == gone.job)?;
         let name = self.name(step.member);
         Some((format!("An earlier step may have written a value for `{}` of `{name}`, which is no longer kept.", gone.parameter), root))
+    }
+
+    /// Somebody has run the flow by hand after the night, and that has failed too. Its roll-back has removed the day's load.
+    fn has_rolled_back_same_work(&self, other: &Occurrence, step: JobId) -> bool {
+        let root = self.root;
+        let is_same_work = other.is_manual && other.key.is_none() && other.date == root.date && other.due_at > root.due_at;
+        let has_lost_step = || other.steps.iter().any(|it| it.job_id == step && it.cause == Some(Cause::RolledBack));
+        is_same_work && has_lost_step() && other.may_have_parameters_of(root)
     }
 
     /// Whether this is a fan-out that runs only its missing parts.
@@ -226,8 +245,11 @@ impl Planner<'_> {
         let redone_by = context.redone.filter(|redone| redone.has_steps).map(|redone| redone.run);
         let planner = Planner { root: &Occurrence { redone_by, ..self.root.clone() }, ..*self };
         let mark = RepairRequest::MarkDone { steps: Vec::new(), reason: String::new(), values: Values::new() };
-        planner.plan(run, mark, Request { id: Uuid::nil(), is_named: false }, "").ok()?;
-        Some(Advice::mark_done(run.id))
+        let plan = planner.plan(run, mark, Request { id: Uuid::nil(), is_named: false }, "").ok()?;
+        match self.ledger.occurrences().obstacle_to(&plan.command?) {
+            Some(_) => None,
+            None => Some(Advice::mark_done(run.id)),
+        }
     }
 
     fn step_with_cause(&self) -> &Occurrence {
