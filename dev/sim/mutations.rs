@@ -201,10 +201,10 @@ caught! {
     i8_needs_any_age NeedsAnyAge by NeedsAreMet at 1 in flows;
     i9_resumes_everything ResumesEverything by ResumeKeepsSuccesses at 1 in flows;
     i10_final_step_too_early FinalStepTooEarly by DoneOnce | GreenMeansDone at 35 in promises;
-    i10_keeps_final_step KeepsFinalStep by GreenMeansDone at 200081 in promises;
+    i10_keeps_final_step KeepsFinalStep by GreenMeansDone at 200097 in promises;
     i10_pause_rolls_back PauseRollsBack by GreenMeansDone at 1 in bad_nights;
     i11_idle_is_success IdleIsSuccess by AlarmEndsWithCause | RightDay at 200044 in promises;
-    i12_steps_scatter StepsScatter by GreenMeansDone at 38 in promises;
+    i12_steps_scatter StepsScatter by GreenMeansDone at 39 in promises;
     i13_keeps_rolled_back_work KeepsRolledBackWork by GreenMeansDone at 1 in bad_nights;
     j1_calendar_changes_at_once CalendarChangesAtOnce by NoFireInThePast at 1 in calendars;
     j1_calendar_leaves_timers CalendarLeavesTimers by MovesBackInTime | MovesOnce at 1 in calendars;

@@ -38,6 +38,8 @@ pub(crate) struct OpenRepair {
     pub due: UnixMs,
     /// Its turn has not come. Its first runs wait at the gate, and hold up nothing.
     pub is_waiting: bool,
+    /// Set when it is next: the fires that were queued by then, up to this due time, go before it. Later ones wait for it.
+    pub behind: Option<UnixMs>,
     pub terms: RepairTerms,
 }
 
@@ -106,6 +108,12 @@ impl RepairQueue {
     pub fn begin(&mut self, flow: RunId) {
         if let Some(repair) = self.remove(flow) {
             self.insert(flow, Arc::new(OpenRepair { is_waiting: false, ..Arc::unwrap_or_clone(repair) }));
+        }
+    }
+
+    pub fn set_behind(&mut self, flow: RunId, due: UnixMs) {
+        if let Some(repair) = self.open.get_mut(&flow) {
+            Arc::make_mut(repair).behind = Some(due);
         }
     }
 

@@ -30,8 +30,11 @@ impl Checks<'_> {
         let truth = self.truth;
         let work @ (job, due) = (message.job, message.due);
         let own = Vec::from_iter(truth.flow(job).flat_map(|step| self.shown_of(step)).filter(|it| it.due == due));
-        let may_have_given_way =
-            message.event == "missed" && job == truth.root(job) && truth.specs(job).any(|spec| spec["overlap"] != "allow");
+        // The `overlap` of a later step, and `queue_max`, can make it give way too. A repair or a range hides that cause.
+        let gave_way =
+            |it: &&Shown| it.is_repaired || it.is_range || ["overlap", "queue_full", "replaced", "superseded"].contains(&&*it.cause);
+        let is_strict = truth.specs(job).any(|spec| spec["overlap"] != "allow");
+        let may_have_given_way = message.event == "missed" && job == truth.root(job) && (is_strict || own.iter().any(gave_way));
         let is_true = own.iter().all(|it| it.is_manual) || may_have_given_way;
         self.demand(is_true, NotDoneIsTold, work, "a due time that is not done has opened no alarm");
     }

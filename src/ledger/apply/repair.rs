@@ -30,7 +30,7 @@ pub(super) fn repair(ledger: &mut Ledger, turn: &mut Turn, repair: Repair, terms
     let result = match check_repair(ledger, &repair) {
         Ok(flow) => {
             if let Some(terms) = terms {
-                let queued = OpenRepair { root: flow.job(), due: flow.scheduled_at, is_waiting: true, terms };
+                let queued = OpenRepair { root: flow.job(), due: flow.scheduled_at, is_waiting: true, behind: None, terms };
                 ledger.repair_queue.insert(repair.flow, Arc::new(queued));
             }
             reopen(ledger, turn, flow, repair);

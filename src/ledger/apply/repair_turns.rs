@@ -6,12 +6,12 @@
 use crate::command::Effect;
 use crate::groups::GroupId;
 use crate::kind::RunOrigin;
-use crate::open_run::WaitingKind;
+use crate::open_run::{Waiting, WaitingKind};
 use crate::read::inputs::used_by;
 use crate::repair_queue::OpenRepair;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, Reason, RunId, RunState, UnixMs};
+use chrono_flow_model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
 
 use super::run_end::RunEnd;
 use super::turn::Turn;
@@ -36,23 +36,34 @@ pub(super) fn begin_next(ledger: &mut Ledger, turn: &mut Turn) -> Vec<RunId> {
 }
 
 /// The oldest waiting repair of a root, if its turn has come.
-fn next_of(ledger: &Ledger, root: JobId) -> Option<RunId> {
+fn next_of(ledger: &mut Ledger, root: JobId) -> Option<RunId> {
     let flow = ledger.repair_queue.waiting_of(root).next()?;
-    if !ledger.is_strict(root) || mutation::is(Mutation::RepairDoesNotWait) {
+    if !ledger.is_strict(root) {
         return Some(flow);
     }
-    if ledger.repair_queue.has_begun(root) || ledger.has_open(root) {
+    if ledger.repair_queue.has_begun(root) {
         return None;
     }
-    // A deferred fire is not due yet, or will be queued behind the repair. A job that runs every second always has one.
-    if ledger.waiting_of(root).any(|fire| fire.kind != WaitingKind::Deferred) {
+    // Only the fires that are queued now go first. Otherwise a job that always has one would never be repaired.
+    if ledger.repair_queue.get(flow)?.behind.is_none() {
+        let newest = queued(ledger, root).map(|fire| fire.scheduled_at).max();
+        ledger.repair_queue.set_behind(flow, newest.unwrap_or(UnixMs::MIN));
+    }
+    let behind = ledger.repair_queue.get(flow)?.behind;
+    if ledger.has_open(root) || queued(ledger, root).any(|fire| Some(fire.scheduled_at) <= behind) {
         return None;
     }
-    // Somebody runs a step by hand right now. Its result decides whether the repair is still needed.
-    if ledger.repair_queue.get(flow)?.terms.rivals.manual_runs.iter().any(|(job, _)| ledger.has_open(*job)) {
+    // Somebody has started a step by hand. Its result decides whether the repair is still needed.
+    let is_busy = |job: JobId| ledger.has_open(job) || ledger.waiting_of(job).any(|run| run.trigger == Trigger::Manual);
+    if ledger.repair_queue.get(flow)?.terms.rivals.manual_runs.iter().any(|(job, _)| is_busy(*job)) {
         return None;
     }
     Some(flow)
+}
+
+/// A deferred fire is not due yet, or will be queued behind the repair.
+fn queued(ledger: &Ledger, root: JobId) -> impl Iterator<Item = &Waiting> {
+    ledger.waiting_of(root).filter(|fire| fire.kind != WaitingKind::Deferred)
 }
 
 /// Takes the end of a run, while that is still among the open ones.

@@ -12,7 +12,7 @@ use super::verdict::Verdict;
 /// [`Run::rolls_back`] is stored among the parameters of the ended run, as `secret_sources` explains. No variable can have this name.
 pub const ROLL_BACK_ENTRY: &str = "=rolls_back";
 
-/// Whether a handler with these edges takes back the step with this number. A final step takes all ordinary ones, and any other its parents.
+/// Whether a handler with these edges takes back the step with this number. A final step takes all ordinary ones, others their parents.
 pub fn takes_back(handler: &[StepEdge], step: u32, stage: Stage) -> bool {
     if Stage::of(handler).is_final() { !stage.is_final() } else { handler.iter().any(|edge| edge.step == step) }
 }

@@ -239,7 +239,7 @@ impl Verdict {
         Verdict::is_broken_off(steps) && !steps.iter().all(is_harmless)
     }
 
-    /// Whether a flow has begun, and has stopped for any cause. A repair that has only left steps out, or found nothing, has broken nothing.
+    /// Whether a flow has begun, and has stopped for any cause. A repair that has only left steps out, or found nothing, breaks nothing.
     #[doc(hidden)]
     pub fn is_broken_off(steps: &[Verdict]) -> bool {
         let is_broken = |step: &Verdict| step.has_work_left() && !matches!(step.cause, Some(Cause::Upstream | Cause::WorkGone));

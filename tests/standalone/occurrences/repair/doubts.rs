@@ -1,3 +1,5 @@
+//! The doubts that stop a repair, and their ways out.
+
 use serde_json::{Value, json};
 
 use super::{keeps_and_runs, states};

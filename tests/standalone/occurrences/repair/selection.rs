@@ -1,3 +1,5 @@
+//! The work that a request for a repair means.
+
 use serde_json::json;
 
 use super::{date, states};

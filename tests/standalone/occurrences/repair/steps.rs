@@ -1,3 +1,5 @@
+//! The steps that a repair keeps and runs, and their values.
+
 use serde_json::json;
 
 use super::{keeps_and_runs, states};

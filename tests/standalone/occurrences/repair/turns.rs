@@ -1,3 +1,5 @@
+//! Repairs that wait for their job, and for each other.
+
 use serde_json::json;
 
 use super::{date, states};
@@ -123,4 +125,21 @@ fn the_waiting_repair_of_a_step_that_ran_alone_is_dropped_too() {
     site.ends("load", same, "done");
     site.ends("load", failed, "failed failed");
     assert_eq!(site.done("load"), [other, same]);
+}
+
+#[test]
+fn a_job_that_always_has_a_queued_fire_is_repaired_too() {
+    let site = Site::new("{name: pay, overlap: queue_all}");
+    let due = site.fail_once("pay", "pay");
+    site.set("pay", "hold");
+    let [running, earlier] = [site.fire("pay"), site.fire("pay")];
+    site.wait_starts("pay", 2);
+    // A further fire shows that the one before it is queued.
+    let marker = site.fire("pay");
+    site.repair_at("pay", due);
+    let later = site.fire("pay");
+    site.clear("pay", "hold");
+    site.ends("pay", later, "done");
+    let order = Vec::from_iter(site.done("pay").into_iter().filter(|time| *time != marker));
+    assert_eq!(order, [running, earlier, due, later]);
 }

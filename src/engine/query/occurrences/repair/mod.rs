@@ -1,7 +1,7 @@
 //! Plans a repair, a repeat or a mark, or refuses it (PROTOCOL K4, K8). Pure.
 //!
-//! [`Planner::decide`] in `work_left` plans `repair`. `choice` chooses its steps, and `doubts` finds the reasons to stop it. The rest of this
-//! header is about repeats and marks, with which it shares the other files.
+//! [`Planner::decide`] in `work_left` plans `repair`. `choice` chooses its steps, and `doubts` finds the reasons to stop it. The rest of
+//! this header is about repeats and marks, with which it shares the other files.
 //!
 //! A repair opens one more round of a flow. A whole repeat gets a new flow, with today's edges. Any other repair goes on in the flow
 //! that gave the result. If the ledger has forgotten that flow, the plan rebuilds it from the history. The planner never guesses: if the
