@@ -47,7 +47,9 @@ fn every_address_in_every_page_has_the_prefix_and_the_text_of_users_stays() {
     let mut with_text = BTreeSet::new();
     while let Some(address) = open.pop() {
         let answer = server.get(&address);
-        assert!(answer.status < 400 || starts.contains(&address), "{address}: {}", answer.status);
+        // This engine has no repairs, whichever run the link names.
+        let is_refused_repair = answer.status == 409 && address.contains("/repair?");
+        assert!(answer.status < 400 || starts.contains(&address) || is_refused_repair, "{address}: {}", answer.status);
         if !answer.header("content-type").is_some_and(|kind| kind.starts_with("text/html")) {
             continue;
         }

@@ -206,11 +206,11 @@ impl OccurrencesApi for TestEngine {
     }
 
     async fn plan_repairs(&self, _: JobId, _: &RepairJob, _: Option<JobId>, _: &Requester) -> Result<Vec<PlannedRepair>, EngineError> {
-        Ok(Vec::new())
+        refuse(NO_REPAIRS)
     }
 
     async fn begin_repairs(&self, _: &mut [PlannedRepair], _: &Requester) -> Result<(), EngineError> {
-        Ok(())
+        refuse(NO_REPAIRS)
     }
 
     async fn repeat_timers(&self, _: JobId, _: RepeatTimers, _: Requester) -> Result<RepeatedTimers, EngineError> {

@@ -246,7 +246,7 @@ fn the_fires_between_a_lost_ledger_and_the_new_one_are_told() {
     site.pause("off");
     let quiet = site.fire_to("c/quiet", "done");
     let waited = site.fire("d/report");
-    let due = (now_ms() / 1_000 + 4) * 1_000;
+    let due = time_for_an_outage();
     for (job, times) in [("a/bill", &[due][..]), ("b/sync", &[due, due + 1_000]), ("off/sync", &[due])] {
         site.patch(job, json!({"schedule": Vec::from_iter(times.iter().map(|at| schedule_for(*at))).join("; ")}));
     }
@@ -339,10 +339,15 @@ fn a_flow_is_not_done_if_its_repeat_is_lost_in_a_later_step() {
     assert_eq!(site.done("mail"), [due; 2]);
 }
 
+/// The server must be set up, backed up and killed before this second. On a busy machine, that takes several.
+fn time_for_an_outage() -> i64 {
+    (now_ms() / 1_000 + 15) * 1_000
+}
+
 #[test]
 fn fires_of_the_outage_that_a_calendar_moves_or_a_user_skips_keep_that_fate() {
     let mut site = Site::new("{calendar: bank}\n{name: bill, notify: {to: [ops]}}\n{name: sync, notify: {to: [ops]}}");
-    let due = (now_ms() / 1_000 + 4) * 1_000;
+    let due = time_for_an_outage();
     let opens = due + 20_000;
     site.admin.send(
         "PUT /calendars/bank",
@@ -400,7 +405,7 @@ fn unknown_work_keeps_its_alarm_through_a_second_loss() {
     site.set("b/sum.0", "hold");
     let began = site.fire("b/sum");
     site.wait_starts("b/sum.0", 1);
-    let due = (now_ms() / 1_000 + 3) * 1_000;
+    let due = time_for_an_outage();
     site.patch("a/bill", json!({"schedule": schedule_for(due)}));
     site.lose_ledger_until(due + 1);
     site.hears("ops", &["a/bill missed"]);

@@ -74,7 +74,7 @@ fn work_that_somebody_has_cancelled_runs_only_if_it_is_named() {
 #[test]
 fn times_that_were_missed_together_are_repaired_one_by_one() {
     let mut site = Site::new("{name: tick, catch_up: none, start_deadline_s: 1, overlap: skip}");
-    let first = (now_ms() / 1_000 + 3) * 1_000;
+    let first = (now_ms() / 1_000 + 8) * 1_000;
     let times = [first, first + 1_000, first + 2_000];
     site.patch("tick", json!({"schedule": times.map(crate::occurrences::site::schedule_for).join("; ")}));
     site.server.kill();
