@@ -166,7 +166,7 @@ caught! {
     e6_kept_run_not_named KeptRunNotNamed by ProofIsTrue | ClosedRunStopped at 1 with KeepsRuns;
     e6_keeps_closed_run KeepsClosedRun by ClosedRunStopped at 4 with KeepsRuns;
     e8_containers_anywhere ContainersAnywhere by RightKindOfWorker at 500000 in promises;
-    e8_ignores_starting_note IgnoresStartingNote by ProofIsTrue at 500000 with KillsWorker in promises;
+    e8_ignores_starting_note IgnoresStartingNote by ProofIsTrue at 500001 with KillsWorker in promises;
     e9_container_not_taken_over ContainerNotTakenOver by EndHasProof at 500013 with KillsWorker in promises;
     e9_ends_without_proof EndsWithoutProof by EndHasProof at 500001 in promises;
     f1_unguarded_row UnguardedRow by HistoryRecorded at 1 with RecorderStalls;

@@ -38,7 +38,7 @@ pub(super) fn begin_next(ledger: &mut Ledger, turn: &mut Turn) -> Vec<RunId> {
 /// The oldest waiting repair of a root, if its turn has come.
 fn next_of(ledger: &mut Ledger, root: JobId) -> Option<RunId> {
     let flow = ledger.repair_queue.waiting_of(root).next()?;
-    if !ledger.is_strict(root) {
+    if !ledger.is_strict(root) || mutation::is(Mutation::RepairDoesNotWait) {
         return Some(flow);
     }
     if ledger.repair_queue.has_begun(root) {
