@@ -13,6 +13,21 @@ fn advice(teams: &Teams) -> [String; 2] {
 }
 
 #[test]
+fn a_repair_that_would_wait_for_a_drained_worker_names_the_way_to_another_one() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    teams.server.api().create(json!({"name": "root", "command": "true", "same_worker": true}));
+    create(&shell, "step --after root", "false");
+    shell.fails(1, &words("job run root --flow --wait"));
+    shell.ok(&words("repair root --dry-run"));
+    shell.ok(&words("worker drain standalone"));
+    let [_, why] = advice(&teams);
+    for text in [why, shell.fails(1, &words("repair root"))] {
+        has(&text, &["`same_worker`", "--from root"]);
+    }
+}
+
+#[test]
 fn the_advised_repair_succeeds_once_the_rule_accepts_the_value() {
     let teams = Teams::start();
     let admin = teams.admin();

@@ -17,7 +17,7 @@ pub struct Advised {
 
 pub enum Pasted {
     Repair { job: String, asked: RepairJob },
-    MarkDone { run: RunId, reason: String },
+    MarkDone { run: RunId, reason: String, all_steps: bool },
     Backfill { job: JobId, from: UnixMs, until: UnixMs },
 }
 
@@ -35,9 +35,8 @@ impl Pasted {
         let words = words(command.strip_prefix(PROGRAM).unwrap_or_default());
         let pasted = match words[..] {
             ["repair", job, ref options @ ..] => repair(options).map(|asked| Pasted::Repair { job: job.into(), asked }),
-            ["run", "mark-done", run, "--reason", reason] => {
-                run.parse().ok().map(RunId).map(|run| Pasted::MarkDone { run, reason: reason.into() })
-            }
+            ["run", "mark-done", run, "--reason", reason] => mark(run, reason, false),
+            ["run", "mark-done", run, "--reason", reason, "--all-steps"] => mark(run, reason, true),
             ["job", "backfill", job, "--from", from, "--until", until] => backfill(job, from, until),
             _ => None,
         };
@@ -70,6 +69,10 @@ fn repair(options: &[&str]) -> Option<RepairJob> {
         }
     }
     Some(asked)
+}
+
+fn mark(run: &str, reason: &str, all_steps: bool) -> Option<Pasted> {
+    Some(Pasted::MarkDone { run: RunId(run.parse().ok()?), reason: reason.into(), all_steps })
 }
 
 fn backfill(job: &str, from: &str, until: &str) -> Option<Pasted> {

@@ -33,6 +33,8 @@ struct Notes {
     /// Each with its meaning for the oracle. None: it has started nothing, and claims nothing.
     repairs: Vec<Option<(Repair, Vec<Call>)>>,
     pastes: Vec<Paste>,
+    /// One for each step of a mark of all steps.
+    marks: Vec<Call>,
 }
 
 impl Desk {
@@ -46,6 +48,7 @@ impl Desk {
             story.repairs.push(repair);
             story.calls.extend(calls);
         }
+        story.calls.extend(notes.marks);
         story.pastes = notes.pastes;
     }
 }
@@ -132,7 +135,8 @@ impl User<'_> {
                 let job = self.sim.job_named(&job)?.id;
                 self.ask_for_repair(job, asked, Some(advised));
             }
-            Pasted::MarkDone { run, reason } => {
+            Pasted::MarkDone { run, reason, all_steps: true } => self.mark_all_steps(run, reason, requester),
+            Pasted::MarkDone { run, reason, all_steps: false } => {
                 self.job = Some(self.sim.witness.history.rows.get(&run)?.1.job_id);
                 self.means(Ask::MarkDone, advised.due.0..=advised.due.0);
                 let request = RepairRequest::MarkDone { steps: Vec::new(), reason, values: Values::new() };
@@ -148,6 +152,27 @@ impl User<'_> {
             }
         }
         Some(())
+    }
+
+    pub fn mark_all_steps(&mut self, run: RunId, reason: String, requester: Requester) {
+        let (desk, at) = (self.desk(), self.now.0);
+        self.send("POST /runs/{run}/mark-done", async move |engine| {
+            let family = engine.occurrences_with(run).await?;
+            let (Some(root), Some(own)) = (family.first(), family.iter().find(|it| it.run_id == run)) else {
+                return Err(EngineError::NoSuchRun);
+            };
+            let mut steps = root.steps_left();
+            if steps.is_empty() {
+                steps.push(own.job_id);
+            }
+            let request = RepairRequest::MarkDone { steps: steps.clone(), reason, values: Values::new() };
+            let plan = engine.plan_repair(run, request, &requester).await?;
+            // If no answer comes, the steps may be marked.
+            let due = root.due_at.0;
+            let calls = steps.iter().map(|step| Call { at, ask: Ask::MarkDone, job: Some(step.0), times: due..=due });
+            desk.0.lock().unwrap().marks.extend(calls);
+            engine.repair(plan, requester).await
+        });
     }
 
     pub fn ask_for_repair(&mut self, job: JobId, asked: RepairJob, advised: Option<Advised>) -> Option<()> {

@@ -87,6 +87,9 @@ pub struct MarkDone {
     #[serde(default)]
     #[schemars(schema_with = "chrono_flow_model::jobs::spec::env")]
     pub values: BTreeMap<String, String>,
+    /// Marks all steps of the flow that are not done, and not only that of the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_steps: bool,
 }
 
 /// The result of a search in the output of runs.

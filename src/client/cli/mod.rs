@@ -391,6 +391,9 @@ pub enum RunCommand {
         /// A value that the command would have written for later steps. Repeatable.
         #[arg(long = "value", value_name = "NAME=VALUE")]
         values: Vec<String>,
+        /// Mark all steps of its flow that are not done.
+        #[arg(long)]
+        all_steps: bool,
         /// Wait until the later steps end, and show their output. Exit code: 0 if all work is done, otherwise 1.
         #[arg(short, long)]
         wait: bool,

@@ -46,7 +46,7 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/runs/{run}/repair", OPERATOR, &["again"], by!(repair::plan::of_run)),
     // The address that releases had for a repeat.
     page("GET", "/ui/runs/{run}/repeat", OPERATOR, &[], by!(repair::plan::of_run)),
-    page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &[], by!(repair::mark::ask)),
+    page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &["all_steps"], by!(repair::mark::ask)),
     page("GET", "/ui/hooks", VIEWER, &["edit", "new_key", "delete"], by!(hooks::read)),
     page("POST", "/ui/hooks", EDITOR, &[], by!(hooks::change)),
     page("GET", "/ui/secrets", EDITOR, &["path", "saved", "short", "delete"], by!(secrets::read)),

@@ -23,6 +23,23 @@ pub struct Advice {
     pub case: String,
     /// The command.
     pub command: String,
+    /// The API does not send it.
+    #[serde(skip)]
+    pub effect: Effect,
+}
+
+/// What the command of an advice does, so that a page can offer the same as a link. A step is given by its name.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Effect {
+    MarkDone {
+        run: RunId,
+        all_steps: bool,
+    },
+    RepairFrom(String),
+    Again(String),
+    Force,
+    #[default]
+    Other,
 }
 
 /// Names work of a job for `repair`.
@@ -74,36 +91,45 @@ impl Advice {
     /// `job` is any step of the flow.
     pub fn repair(job: &str, work: Work) -> Advice {
         let case = if matches!(work, Work::All | Work::Since(_)) { "To repair all that is not done" } else { "To repair it" };
-        Advice { case: case.into(), command: repair_command(job, work, "") }
+        Advice { case: case.into(), command: repair_command(job, work, ""), effect: Effect::Other }
     }
 
     /// `from` and `is_again` are those of the request that was in doubt. Without them, the command would keep other work.
     pub fn force(job: &str, work: Work, from: Option<&str>, is_again: bool) -> Advice {
         let from = from.map(|step| format!(" {}", flag("--from", step))).unwrap_or_default();
         let again = if is_again { " --again" } else { "" };
-        Advice { case: "To run it anyway".into(), command: repair_command(job, work, &format!("{from}{again} --force")) }
+        let command = repair_command(job, work, &format!("{from}{again} --force"));
+        Advice { case: "To run it anyway".into(), command, effect: Effect::Force }
     }
 
     /// For work that a handler may have taken back, or whose values are gone.
     pub fn repair_from(job: &str, work: Work, step: &str) -> Advice {
-        let from = format!(" {}", flag("--from", step));
-        Advice { case: "To run that work again too".into(), command: repair_command(job, work, &from) }
+        let command = repair_command(job, work, &format!(" {}", flag("--from", step)));
+        Advice { case: "To run that work again too".into(), command, effect: Effect::RepairFrom(step.into()) }
     }
 
     /// For work that is done, if it can't run again from a later step.
     pub fn again(step: &str, work: Work) -> Advice {
-        Advice { case: "To run that work again too".into(), command: repair_command(step, work, " --again") }
+        let command = repair_command(step, work, " --again");
+        Advice { case: "To run that work again too".into(), command, effect: Effect::Again(step.into()) }
     }
 
     /// `run` is that of the step that is not done.
     pub fn mark_done(run: RunId) -> Advice {
-        Advice { case: "If the work is done".into(), command: format!("chrono-flow run mark-done {run} --reason 'done by hand'") }
+        let command = format!("chrono-flow run mark-done {run} --reason 'done by hand'");
+        Advice { case: "If the work is done".into(), command, effect: Effect::MarkDone { run, all_steps: false } }
+    }
+
+    /// For a flow whose later steps may have run too.
+    pub fn mark_all_steps(run: RunId) -> Advice {
+        let command = format!("{} --all-steps", Advice::mark_done(run).command);
+        Advice { case: "If all steps are done".into(), command, effect: Effect::MarkDone { run, all_steps: true } }
     }
 
     /// For times that were skipped together, which have one record for all.
     pub fn backfill(root: JobId, first: UnixMs, last: UnixMs) -> Advice {
         let command = format!("chrono-flow job backfill {root} --from {first} --until {}", last.plus_secs(1));
-        Advice { case: "To run these times".into(), command }
+        Advice { case: "To run these times".into(), command, effect: Effect::Other }
     }
 
     /// As a sentence, with the command marked as code.

@@ -154,6 +154,18 @@ impl Occurrence {
         is_left_timer || (is_undone && self.cause != Some(Cause::Requested))
     }
 
+    /// For a root: the steps that have work left. Empty if it has no later steps.
+    #[doc(hidden)]
+    pub fn steps_left(&self) -> Vec<JobId> {
+        self.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id).collect()
+    }
+
+    /// Whether the schedule had work for this time. A day that a calendar closes has none.
+    #[doc(hidden)]
+    pub fn is_due_time(&self) -> bool {
+        !self.is_manual && self.cause != Some(Cause::Calendar)
+    }
+
     /// Whether both may have the same parameters. Work that has not started can lack even its defaults.
     #[doc(hidden)]
     pub fn may_have_parameters_of(&self, other: &Occurrence) -> bool {

@@ -119,7 +119,7 @@ pub struct OccurrenceRepair {
     pub run_id: RunId,
     /// The result before the repair.
     pub result: OccurrenceResult,
-    /// What the request does about it.
+    /// Whether its repair starts, or why not.
     pub state: RepairState,
     /// The steps that run, as far as the caller may see them. Handlers are listed only if the repair is about them.
     pub run: Vec<String>,
@@ -133,7 +133,7 @@ pub struct OccurrenceRepair {
     pub refusal: Option<RepairRefusal>,
 }
 
-/// What a request does about one occurrence.
+/// Says whether a request starts the repair of one occurrence, or why not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RepairState {

@@ -1,4 +1,4 @@
-//! Whatever a message or "Why?" advises can be pasted, works, and does no work twice.
+//! Each command that a message or "Why?" advises can be pasted, works, and does no work twice.
 
 use serde_json::{Value, json};
 

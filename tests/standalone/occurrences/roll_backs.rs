@@ -52,7 +52,7 @@ fn a_pause_starts_no_roll_back_and_is_told_once() {
     site.hears("ops", &["etl/root recovery"]);
     assert_eq!(counts(&site, ["etl/load", "etl/publish"]), [2, 1]);
 
-    // Whoever wants the other half undone can ask for that.
+    // A user can still start the roll-back of the half-done time by hand.
     site.ask("repeat", "etl/root", due, json!({"only": "etl/undo"}), 202);
     site.ends("etl/undo", due, "done");
     site.ends("etl/load", due, "incomplete rolled_back");

@@ -1,6 +1,8 @@
 //! Names `repair` for work that is not done, and prints the doubts of the server. It needs no facts about the steps.
 
-use crate::api::Api;
+use serde_json::json;
+
+use crate::api::{Api, Ask};
 use crate::commands::runs::member::Flow;
 use crate::commands::runs::waiting::{occurrence, read};
 use crate::screen::{note, warn};
@@ -8,6 +10,8 @@ use chrono_flow_api::parameters::LIMIT;
 use chrono_flow_api::views::rights::WhoAmI;
 use chrono_flow_api::views::summaries::{GrantSummary, OccurrenceSummary, RepairNotes, SpecSummary};
 use chrono_flow_model::occurrences::advice::{Advice, Work};
+use chrono_flow_model::occurrences::doubt::DoubtCode;
+use chrono_flow_model::occurrences::repairs::{RepairJob, Repairs};
 use chrono_flow_model::{Cause, JobId, OccurrenceResult, Permit, RunId, RunState, UnixMs};
 
 /// The newest due time is sought among this many occurrences.
@@ -44,6 +48,17 @@ pub fn warn_of_doubts(RepairNotes { doubts, warnings }: RepairNotes) {
         None => note("warning: the server could not check whether this work was lost, done in another way, or taken back"),
     }
     warn(&warnings);
+}
+
+/// Prints the doubts that would stop a repair of this run. An error only leaves them out.
+pub fn warn_of_doubts_about(api: &Api, job: JobId, run: RunId) {
+    // Without `force`, the answer to a doubt is an error.
+    let asked = RepairJob { run: vec![run], force: true, dry_run: true, ..RepairJob::default() };
+    let Ok(answer) = api.call(&Ask::send("POST", format!("/jobs/{job}/repairs"), Some(json!(asked)))) else { return };
+    let Ok(Repairs { occurrences }) = answer.read() else { return };
+    let doubts = occurrences.into_iter().flat_map(|plan| plan.doubts);
+    // A new run keeps nothing that could be gone.
+    warn(&Vec::from_iter(doubts.filter(|doubt| doubt.code != DoubtCode::MayBeGone).map(|doubt| doubt.text)));
 }
 
 /// None if the job was deleted.

@@ -48,7 +48,9 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
         RunCommand::Repeat { run, from, only, rest, unknown, wait } => {
             repeat::repeat(api, screen, &run, RepeatRun { from, only, rest, guards: None }, unknown, wait)
         }
-        RunCommand::MarkDone { run, reason, values, wait } => repeat::mark_done(api, screen, &run, reason, &values, wait),
+        RunCommand::MarkDone { run, reason, values, all_steps, wait } => {
+            repeat::mark_done(api, screen, &run, reason, &values, all_steps, wait)
+        }
         RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
         RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),
         RunCommand::Cancel { run, flow: false } => cancel(api, screen, &newest(&run)?),

@@ -77,6 +77,9 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     if is_part {
         note("note: this runs all parts, also those that have succeeded");
     }
+    if run.state != RunState::Succeeded {
+        advice::warn_of_doubts_about(api, run.job_id, run.id);
+    }
     // `start` has the note for the newest due time.
     if advice::undone_due_time(api, run.job_id).is_none_or(|(due, _)| due != run.scheduled_at) {
         let due = times::local(run.scheduled_at, &screen.zone);

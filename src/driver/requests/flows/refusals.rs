@@ -177,7 +177,7 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         Unfit::FinalStepRan(step) => FlowError::new(
             ErrorCode::FinalStepRan,
             "a final step has run, and may have undone the work of earlier steps",
-            "Name the first step that must run again: chrono-flow run resume RUN --from STEP",
+            "Name the first step that must run again: chrono-flow repair JOB --run RUN --from STEP",
         )
         .about(names(ledger, [step])),
         Unfit::NoSuchStep => FlowError::no_such_step(),

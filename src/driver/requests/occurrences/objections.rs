@@ -9,7 +9,7 @@ use chrono_flow_model::ErrorCode;
 
 /// `field` is the one that names a step.
 pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
-    const REPEAT_ALL: &str = "Repeat the whole flow, without `from`, `only` and `rest`";
+    const FROM_ROOT: &str = "Run the whole flow again, from its root";
     match objection {
         Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
         Objection::SeveralTimes(count) => FlowError::new(
@@ -20,19 +20,18 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::JobDeleted => FlowError::new(
             ErrorCode::JobDeleted,
             "the job of this work, or its root, was deleted",
-            "Without a step, repeat the whole flow. A root needs a new job, and a backfill of the time",
+            "Without a step, `repair` runs today's flow. A root needs a new job, and a backfill of the time",
         ),
         Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
             ErrorCode::HistoryUnknown,
             "the history lacks the runs of some steps for this time",
-            "They may have run. Only if their work is missing, repeat or backfill the whole flow",
+            "They may have run. Only if their work is missing, repair or backfill the whole flow",
         ),
         Objection::StepsMayHaveRun => FlowError::new(
             ErrorCode::HistoryUnknown,
             "a mark would start the later steps, and they may have run already",
-            "If their work is missing, repeat the whole flow. Otherwise mark the last step first, or all steps together in the grid of the \
-             job's page, or wait for the next success. A timer needs `timer dismiss` instead",
+            "Check their work. `chrono-flow repair JOB --run RUN --dry-run` names the ways out",
         ),
         Objection::FlowUnknown => FlowError::new(
             ErrorCode::HistoryUnknown,
@@ -47,13 +46,13 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::ValueGone { step, parameter } => FlowError::new(
             ErrorCode::ValuesGone,
             format!("earlier steps may have written a value for `{parameter}`, which is no longer kept, and this step has that parameter"),
-            REPEAT_ALL,
+            FROM_ROOT,
         )
         .about(vec![step]),
         Objection::ValueForeign { step, parameter } => FlowError::new(
             ErrorCode::ValueRefused,
             format!("steps of another folder could write `{parameter}`, which this step did not get before it left them"),
-            REPEAT_ALL,
+            FROM_ROOT,
         )
         .about(vec![step]),
         Objection::MessageGone(target) => FlowError::new(
@@ -94,7 +93,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         )
         .about(left),
         Objection::NoRest => {
-            FlowError::new(ErrorCode::DoneAlready, "this work is done, or was not needed", "Only a whole repeat runs it again")
+            FlowError::new(ErrorCode::DoneAlready, "this work is done, or was not needed", "Only `repair --again` runs it once more")
         }
         Objection::NothingWouldRun => FlowError::new(
             ErrorCode::ParentNotDone,
@@ -120,7 +119,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         ),
         Objection::Drained { step, worker } => FlowError::new(
             ErrorCode::WorkerDrained,
-            format!("a part has failed on {worker}, which is drained, so a repeat would leave it out"),
+            format!("a part has failed on {worker}, which is drained, so a new try would leave it out"),
             "Undo the drain, or mark the step as done",
         )
         .about(vec![step]),

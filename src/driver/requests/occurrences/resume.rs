@@ -96,7 +96,7 @@ fn check_not_replaced(flow: &Flow, root: &Occurrence) -> Result<(), EngineError>
     // The payments of Monday have failed, and a backfill has made them since. A resume would pay twice.
     if root.result == OccurrenceResult::Done {
         let cause = format!("a later repair has done the work for this time, in run {}", root.run_id);
-        return Err(FlowError::new(ErrorCode::NotResumable, cause, "To do it once more: chrono-flow run repeat RUN").into());
+        return Err(FlowError::new(ErrorCode::NotResumable, cause, "Nothing is left to do").into());
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
 use chrono_flow_api::grid::{COLUMNS_MAX, Grid, folds};
 use chrono_flow_interface::{OccurrencePage, OccurrenceQuery};
-use chrono_flow_model::{Cause, Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
+use chrono_flow_model::{Job, JobFlow, Occurrence, OccurrenceResult, Run, UnixMs};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{GridPage, View};
 
@@ -42,8 +42,7 @@ pub async fn undone_due(context: &Context, job: &Job) -> Option<Occurrence> {
     let query = OccurrenceQuery { limit: PASSED_OVER_MAX + 1, ..OccurrenceQuery::without_timers(job.id) };
     // A job can be started without this advice.
     let page = context.engine.for_occurrences().occurrences(query).await.ok()?;
-    // A day that a calendar closes has no work.
-    let newest = page.occurrences.into_iter().find(|it| !it.is_manual && it.cause != Some(Cause::Calendar))?;
+    let newest = page.occurrences.into_iter().find(Occurrence::is_due_time)?;
     if newest.needs_repair() { Some(newest) } else { None }
 }
 

@@ -14,6 +14,8 @@ pub struct MarkPage<'a> {
     pub occurrence: Option<&'a Occurrence>,
     /// The flow as it is now. Empty if the run was started without other steps.
     pub flow: &'a JobFlow,
+    /// The mark is for all steps that are not done.
+    pub all_steps: bool,
     /// From the plan of the mark: the later steps that are paused, and the final steps that may have undone earlier ones.
     pub paused: &'a [String],
     pub undone_by: &'a [String],
@@ -21,20 +23,25 @@ pub struct MarkPage<'a> {
 
 pub fn mark_done(page: &MarkPage, clock: &Clock) -> Markup {
     let run = page.run;
-    let has_later_steps = has_later_steps(page.flow, run.job_id);
+    let has_later_steps = !page.all_steps && has_later_steps(page.flow, run.job_id);
     html! {
         main #main.start {
             nav.crumbs aria-label="Folder" { a href={ "/ui/jobs/" (run.job_id) } { bdi { (run.job_name) } } " /" }
             h1 { "Mark as done for " (page.occurrence.map_or_else(|| clock.with_day(run.scheduled_at), |it| due(it, clock))) }
             @if let Some(it) = page.occurrence { (notice(it, None, clock)) }
-            p {
-                "This records that somebody did the work of " b { bdi { (run.job_name) } } " by hand. Its command does not run."
-                @if has_later_steps { " The steps that wait for its success then start." }
+            @if page.all_steps {
+                p { "This records that somebody did the work of " b { "all steps that are not done" } " by hand. Their commands don’t run." }
+            } @else {
+                p {
+                    "This records that somebody did the work of " b { bdi { (run.job_name) } } " by hand. Its command does not run."
+                    @if has_later_steps { " The steps that wait for its success then start." }
+                }
             }
             @if !page.paused.is_empty() { p { "These steps are paused, and will not run: " b { bdi { (listed(page.paused.iter().cloned())) } } "." } }
             (may_be_undone(page.undone_by))
             form.fields method="post" action="/ui/do" {
                 input type="hidden" name="run" value=(run.id);
+                @if page.all_steps { input type="hidden" name="all_steps" value="true"; }
                 (input("reason", "Reason", "", "Say how the work was done. The history shows it with your name."))
                 @if has_later_steps {
                     div.field {

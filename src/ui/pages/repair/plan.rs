@@ -30,7 +30,7 @@ pub struct RepairPage<'a> {
     pub seen: Option<&'a str>,
 }
 
-/// What has led to the page.
+/// The way in which the user has reached the page.
 pub enum Visited {
     ByLink,
     /// A click on its button, which has not started all that the page showed.

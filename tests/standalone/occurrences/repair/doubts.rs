@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{keeps_and_runs, states};
 use crate::api::instant;
 use crate::caller::text;
+use crate::occurrences::cautions::plan_page;
 use crate::occurrences::site::{Site, assert_has};
 
 fn commands(doubt: &Value) -> Vec<&str> {
@@ -141,6 +142,34 @@ fn a_manual_run_of_any_step_that_would_run_is_a_doubt_which_its_mark_ends() {
 
 const WITH_ROLL_BACK: &str =
     "{name: load}\n{name: publish, after: [load]}\n{name: undo, after: [{job: load, on: flow_failure}], undoes: true}";
+
+#[test]
+fn a_night_that_a_manual_flow_has_done_is_marked_as_a_whole_and_runs_nothing() {
+    let site = Site::new(&format!("{WITH_ROLL_BACK}\n{{name: mail, after: [publish]}}"));
+    let due = site.fail_once("load", "publish");
+    site.run_to("load", "done");
+    let commands_done = || ["load", "publish", "mail", "undo"].map(|command| site.done(command).len());
+    let before = commands_done();
+
+    let doubt = site.doubts("load", due, "may_be_done");
+    let mark = commands(&doubt)[0].strip_prefix("chrono-flow ").unwrap();
+    assert!(mark.ends_with("--all-steps"), "{doubt}");
+    let page = plan_page(&site, &site.run_id("load", due));
+    assert_has(page, "/mark-done?all_steps=true");
+    site.client().ok(mark);
+    site.ends("load", due, "done marked_done");
+    site.client().fails(mark, "this work is done");
+    assert_eq!(commands_done(), before);
+}
+
+#[test]
+fn a_new_run_of_failed_work_warns_of_the_doubts() {
+    let site = Site::new("{name: pay}");
+    let due = site.fail_once("pay", "pay");
+    let again = format!("run again {} --wait 2>&1", site.run_id("pay", due));
+    assert!(!site.client().ok(&again).contains("may be done"));
+    assert_has(site.client().ok(&again), "warning: This work may be done already: the manual run");
+}
 
 #[test]
 fn the_roll_back_of_a_manual_run_for_the_same_day_is_a_doubt() {

@@ -12,7 +12,7 @@ use chrono_flow_model::occurrences::history::Family;
 use chrono_flow_model::occurrences::repairs::{REPAIRS_MAX, RepairJob, When};
 use chrono_flow_model::schedule::{JobFires, LocalClock};
 use chrono_flow_model::time::{DAY_MS, HOUR_MS};
-use chrono_flow_model::{Cause, Date, ErrorCode, Job, JobId, Occurrence, OccurrenceResult, RunId, TimerName, UnixMs};
+use chrono_flow_model::{Date, ErrorCode, Job, JobId, Occurrence, OccurrenceResult, RunId, TimerName, UnixMs};
 
 use super::single_times;
 
@@ -72,8 +72,7 @@ impl Search<'_, '_> {
     async fn newest(&mut self) -> Result<Vec<Family>, EngineError> {
         let has_schedule = self.has_schedule();
         let job = if has_schedule { self.root.id } else { self.job.id };
-        // A day that a calendar closes has no work.
-        let counts = |it: &Occurrence| !has_schedule || (!it.is_manual && it.cause != Some(Cause::Calendar));
+        let counts = |it: &Occurrence| !has_schedule || it.is_due_time();
         let mut query = OccurrenceQuery { job: Some(job), limit: NEWEST_PAGE, ..OccurrenceQuery::default() };
         let mut newest = None;
         for _ in 0..PAGES_MAX {

@@ -40,7 +40,7 @@ impl Planner<'_> {
         if root.flow_id.is_none() {
             return Ok(self.whole_repeat());
         }
-        let mut left: Vec<JobId> = root.steps.iter().filter(|step| step.verdict().has_work_left()).map(|step| step.job_id).collect();
+        let mut left = root.steps_left();
         // A fan-out without later steps lists no steps.
         if left.is_empty() {
             left.push(root.job_id);

@@ -6,7 +6,7 @@ use chrono_flow_model::occurrences::advice::{Advice, Work};
 use chrono_flow_model::occurrences::doubt::{Doubt, DoubtCode};
 use chrono_flow_model::occurrences::history::parts_of;
 use chrono_flow_model::schedule::{JobFires, LocalClock};
-use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, RepairRequest, Run, RunId, RunState, UnixMs, Values};
+use chrono_flow_model::{Cause, JobId, Occurrence, OccurrenceResult, RepairRequest, Run, RunId, RunState, UnixMs, Values, WorkerId};
 use uuid::Uuid;
 
 use super::choice::{Choice, Chosen};
@@ -156,11 +156,25 @@ impl Planner<'_> {
                     return Some((text, Some(self.name(step.member))));
                 }
             }
+            if let Some(worker) = self.absent_worker_with_kept_work(choice) {
+                return Some((format!("The steps must run on the worker {worker} (`same_worker`), which takes no runs now."), root));
+            }
         }
         let gone = gone?;
         let step = choice.steps().find(|step| step.member.job == gone.job)?;
         let name = self.name(step.member);
         Some((format!("An earlier step may have written a value for `{}` of `{name}`, which is no longer kept.", gone.parameter), root))
+    }
+
+    /// The later steps would wait for the worker of the kept root. A root that runs again chooses another one.
+    fn absent_worker_with_kept_work(&self, choice: &Choice<'_>) -> Option<&WorkerId> {
+        let root = choice.steps().next().filter(|root| root.is_kept_success())?.member.job;
+        if !self.ledger.ties(root).is_some_and(|ties| ties.same_worker) {
+            return None;
+        }
+        let worker = self.counted_run(root)?.worker_id.as_ref()?;
+        let takes_runs = !self.ledger.is_drained(worker) && self.ledger.sessions().any(|session| session.worker == *worker);
+        if takes_runs { None } else { Some(worker) }
     }
 
     /// Somebody has run the flow by hand after the night, and that has failed too. Its roll-back has removed the day's load.
@@ -244,12 +258,20 @@ impl Planner<'_> {
         let run: &Run = self.counted_run(step).filter(|run| !is_split_time(run))?;
         let redone_by = context.redone.filter(|redone| redone.has_steps).map(|redone| redone.run);
         let planner = Planner { root: &Occurrence { redone_by, ..self.root.clone() }, ..*self };
-        let mark = RepairRequest::MarkDone { steps: Vec::new(), reason: String::new(), values: Values::new() };
-        let plan = planner.plan(run, mark, Request { id: Uuid::nil(), is_named: false }, "").ok()?;
-        match self.ledger.occurrences().obstacle_to(&plan.command?) {
-            Some(_) => None,
-            None => Some(Advice::mark_done(run.id)),
+        if planner.accepts_mark(run, Vec::new()) {
+            return Some(Advice::mark_done(run.id));
         }
+        // The mark of one step would start the later ones, which the other flow has run too.
+        if redone_by.is_some() && planner.accepts_mark(run, self.root.steps_left()) {
+            return Some(Advice::mark_all_steps(run.id));
+        }
+        None
+    }
+
+    fn accepts_mark(&self, run: &Run, steps: Vec<JobId>) -> bool {
+        let mark = RepairRequest::MarkDone { steps, reason: String::new(), values: Values::new() };
+        let Ok(plan) = self.plan(run, mark, Request { id: Uuid::nil(), is_named: false }, "") else { return false };
+        plan.command.is_some_and(|repair| self.ledger.occurrences().obstacle_to(&repair).is_none())
     }
 
     fn step_with_cause(&self) -> &Occurrence {

@@ -49,6 +49,16 @@ impl OccurrenceGuard<'_> {
         Ok(RepairPlan { root: own, command: None, ..plan })
     }
 
+    /// The `steps` of a mark. An empty list means the step of the run. The list has hidden steps too, so that `repair` refuses the mark.
+    pub async fn steps_to_mark(&self, run: RunId, all_steps: bool) -> Outcome<Vec<JobId>> {
+        if !all_steps {
+            return Ok(Vec::new());
+        }
+        self.run_seen(run).await?;
+        let family = self.engine.get()?.occurrences_with(run).await?;
+        Ok(family.first().map(Occurrence::steps_left).unwrap_or_default())
+    }
+
     async fn allow_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<AllowedRepair> {
         let own = self.occurrence_to_repair(run, &request).await?;
         let mut plan = self.engine.get()?.plan_repair(run, request, requester).await.map_err(|error| self.show_objection(error))?;

@@ -3,8 +3,8 @@
 use crate::auth::guard::checks::Outcome;
 use crate::auth::guard::topics::OccurrenceGuard;
 use chrono_flow_interface::{EngineError, FlowError, PlannedRepair, Requester};
+use chrono_flow_model::occurrences::advice::Effect;
 use chrono_flow_model::occurrences::repairs::{OccurrenceRepair, RepairJob, RepairRefusal, RepairState, Repairs};
-use chrono_flow_model::text::shell::{flag, operand};
 use chrono_flow_model::{ErrorCode, Job, JobId, Permit};
 
 use super::repairs::SELECTED;
@@ -52,10 +52,10 @@ impl OccurrenceGuard<'_> {
         let hidden: Vec<String> = shown.keep.extract_if(.., |name| !self.for_flows().sees_name(name)).collect();
         for doubt in &mut shown.doubts {
             // A way out can begin at a step that is kept.
-            let names = |command: &str, step: &str| {
-                command.contains(&flag("--from", step)) || command.contains(&format!("repair {} ", operand(step)))
-            };
-            doubt.ways_out.retain(|advice| !hidden.iter().any(|step| names(&advice.command, step)));
+            doubt.ways_out.retain(|advice| match &advice.effect {
+                Effect::RepairFrom(step) | Effect::Again(step) => !hidden.contains(step),
+                Effect::MarkDone { .. } | Effect::Force | Effect::Other => true,
+            });
         }
         if !self.sees(shown.job_id) {
             shown.job_id = job.id;

@@ -59,8 +59,8 @@ fn check_for_older_server(api: &Api, id: &str, asked: &RepeatRun, unknown: bool)
     Ok(())
 }
 
-pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
-    let mark = MarkDone { reason, values: read_pairs("--value", values)? };
+pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], all_steps: bool, wait: bool) -> Outcome {
+    let mark = MarkDone { reason, values: read_pairs("--value", values)?, all_steps };
     let id = look_up(api, screen, typed)?;
     send(api, screen, &id, &Request::MarkDone(mark), wait)
 }

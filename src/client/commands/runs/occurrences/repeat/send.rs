@@ -55,7 +55,7 @@ fn flow_that_counts(api: &Api, id: &str) -> Option<Flow> {
 }
 
 fn show_notes(request: &Request, repaired: &RepairedSummary) {
-    let RepairedSummary { occurrence, stale, paused, reused, defaulted, old_defaults, undone_by, flow_id: _ } = repaired;
+    let RepairedSummary { occurrence: _, stale, paused, reused, defaulted, old_defaults, undone_by, flow_id: _ } = repaired;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
     }
@@ -74,9 +74,7 @@ fn show_notes(request: &Request, repaired: &RepairedSummary) {
     warn_of_old_defaults(old_defaults);
     if !undone_by.is_empty() {
         let names = undone_by.join(", ");
-        // A guard refuses the repeat of a failed run whose work is done, so this names the run that counts.
-        let remedy = format!("Only if so, repeat all when this repair has ended: chrono-flow run repeat {}", occurrence.run_id);
-        note(format_args!("warning: {names} may have undone steps that don't run again. {remedy}"));
+        note(format_args!("warning: {names} may have undone steps that don't run again. If so, they need `repair --again`"));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
