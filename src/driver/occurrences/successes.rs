@@ -13,6 +13,12 @@ pub(super) fn has_other_parameters(ledger: &Ledger, it: &Occurrence) -> bool {
     it.is_manual && it.key.is_none() && occurrences.has_other_parameters(it.job_id, &it.parameters) && occurrences.has_schedule(it.job_id)
 }
 
+/// Whether it is a success of all the work, which no final step of its open flow can take back.
+fn is_whole_and_final(ledger: &Ledger, it: &Occurrence) -> bool {
+    let is_provisional = it.flow_id.is_some_and(|flow| ledger.occurrences().may_still_roll_back(flow));
+    it.verdict().is_success() && !it.is_partial && !is_provisional
+}
+
 impl Reader<'_> {
     /// The newest occurrence of a job that is done as a whole and not idle, and was due after `after`. Timers don't count.
     pub async fn newest_done(&mut self, job: JobId, after: Option<UnixMs>) -> Result<Option<Occurrence>, EngineError> {
@@ -44,7 +50,7 @@ impl Reader<'_> {
         for _ in 0..IDLE_PAGES_MAX {
             let page = self.page(&query).await?;
             let is_last = page.next.is_none() || page.occurrences.is_empty();
-            let found = page.occurrences.into_iter().find(|it| !it.is_partial && it.verdict().is_success() && counts(it));
+            let found = page.occurrences.into_iter().find(|it| is_whole_and_final(&self.ledger, it) && counts(it));
             if found.is_some() || is_last {
                 return Ok(found);
             }

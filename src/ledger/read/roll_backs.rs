@@ -1,5 +1,6 @@
 //! Finds the work that the run of a handler takes back (PROTOCOL I13).
 
+use crate::groups::Group;
 use crate::open_run::OpenRun;
 use chrono_flow_model::{JobId, RunId, StepEdge, UnixMs};
 
@@ -9,6 +10,17 @@ impl Occurrences<'_> {
     /// The field `undoes` of a job today. None also for a job that is deleted.
     pub fn undoes(self, job: JobId) -> Option<bool> {
         self.ledger.job(job)?.spec.undoes
+    }
+
+    /// Whether a flow is open, and has a final step that may still take back the successes of its steps.
+    pub fn may_still_roll_back(self, id: RunId) -> bool {
+        let Some(flow) = self.ledger.group(id).filter(|flow| flow.ended_at.is_none()) else { return false };
+        self.has_final_roll_back(flow)
+    }
+
+    pub(crate) fn has_final_roll_back(self, flow: &Group) -> bool {
+        let mut final_steps = flow.members.iter().rev().take_while(|step| step.stage().is_final());
+        final_steps.any(|step| self.undoes(step.job) == Some(true))
     }
 
     /// The flow of an open run, and the steps that it takes back if it starts. None unless its revision has `undoes: true`.

@@ -96,6 +96,19 @@ fn the_end_of_a_folders_pause_names_only_the_work_that_was_open() {
 }
 
 #[test]
+fn nights_that_are_rolled_back_are_failures_in_a_row_without_a_recovery() {
+    let site = Site::new(FLOW);
+    site.patch("etl/load", json!({"notify": {"to": ["team"], "after_failures": 2}}));
+    for _ in 0..3 {
+        rolled_back_night(&site);
+    }
+    site.hears("team", &["etl/load failure"]);
+    site.has_metric("etl/load", "failures", 3);
+    site.fire_to("etl/root", "done");
+    site.hears("team", &["etl/load recovery"]);
+}
+
+#[test]
 fn work_that_was_rolled_back_meets_no_need() {
     let site = Site::new(&format!(
         "{FLOW}\n{{name: daily, needs: [{{job: etl/load}}]}}\n{{name: fresh, needs: [{{job: etl/load, within_s: 600}}]}}"

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use crate::apply::{messages, requests};
 use crate::command::{PastTimer, Reply, Request};
+use crate::groups::Group;
 use crate::kind::RunOrigin;
 use crate::occurrences::{Remark, Report, is_slow};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{Concern, Event, JobId, TargetKind, UnixMs};
+use chrono_flow_model::{Concern, Event, JobId, RunId, TargetKind, UnixMs};
 
 use super::recovery::tell_success;
 use super::work::Work;
@@ -34,6 +35,23 @@ pub(super) fn judge_timer(ledger: &mut Ledger, work: &Work, key: Arc<str>) {
         ledger.digests.add(work.root, name, event, work.report(ledger));
     } else if ledger.occurrences().undone_timers(job).is_none() || mutation::is(Mutation::AnyTimerRecovers) {
         all_timers_done(ledger, work);
+    }
+}
+
+/// A repair goes by today's flow. A step that has left it has no occurrence for this timer any more, so it must not count it.
+pub(super) fn release_former_steps(ledger: &mut Ledger, at: UnixMs, id: RunId, flow: &Group) {
+    let (Some(key), Some(round)) = (flow.key(), ledger.flows.round(id)) else { return };
+    let has_left = |job: &JobId| flow.members.iter().all(|step| step.job != *job);
+    let former_steps = Vec::from_iter(round.undone.iter().copied().filter(has_left));
+    for job in former_steps {
+        ledger.flows.set_timer_undone(id, job, false);
+        let example = ledger.digests.of(job).and_then(|digest| digest.example()).cloned();
+        ledger.digests.remove(job, &(flow.scheduled_at, key.into()), true);
+        if let Some(example) = example
+            && ledger.occurrences().undone_timers(job).is_none()
+        {
+            end_digest(ledger, at, &example.with(Remark::TimersDone));
+        }
     }
 }
 

@@ -17,9 +17,18 @@ use super::recovery::tell_success;
 use super::work::Work;
 
 pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
+    note_for_needs_and_deadline(ledger, turn, work);
+    judge_health(ledger, turn, work);
+}
+
+/// A deleted job must get no new entries. A plain success makes none, and so saves this look.
+fn is_of_deleted_job(ledger: &Ledger, work: &Work) -> bool {
+    work.verdict != Verdict::DONE && !ledger.has_job(work.job())
+}
+
+pub(super) fn judge_health(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     let job = work.job();
-    // A deleted job must get no new entries. A plain success makes none, and so saves this look.
-    if work.verdict != Verdict::DONE && !ledger.has_job(job) {
+    if is_of_deleted_job(ledger, work) {
         return;
     }
     match &work.key {
@@ -27,7 +36,6 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
         Some(key) => judge_timer(ledger, work, key.clone()),
         None if is_beside_due_time(ledger, work) => tell_beside_due_time(ledger, work),
         None if is_result_of_due_time(work) => {
-            note_for_needs_and_deadline(ledger, turn, work);
             change_health(ledger, work);
             note_due_time(ledger, work, concern_of(work));
         }
@@ -66,8 +74,11 @@ fn is_result_of_due_time(work: &Work) -> bool {
     work.origin.is_for_due_time() && !is_unstarted_backfill
 }
 
-fn note_for_needs_and_deadline(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
+pub(super) fn note_for_needs_and_deadline(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     let job = work.job();
+    if work.key.is_some() || !is_result_of_due_time(work) || is_of_deleted_job(ledger, work) {
+        return;
+    }
     if ledger.is_needed(job) {
         ledger.needed.note(job, work.times(), work.run.id, work.verdict);
         turn.touch(Effect::Waiting(job));

@@ -1,6 +1,7 @@
 //! Judges each step of a flow once in a round, and the root for all of them (PROTOCOL K1).
 //!
-//! A step is judged when it ends. The root is judged when the flow ends, or as soon as a failure has decided it.
+//! A step is judged when it ends. The root is judged when the flow ends, or as soon as a failure has decided it. A success that a
+//! final step may take back waits for the end of the flow too. Otherwise each night that is rolled back would first send a recovery.
 
 use std::sync::Arc;
 
@@ -11,8 +12,9 @@ use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Cause, Concern, JobId, OccurrenceResult, Run, RunId, RunState, UnixMs, Verdict, level};
 
+use super::digests::release_former_steps;
 use super::half_done::tell_if_half_done;
-use super::judge::judge;
+use super::judge::{judge, judge_health, note_for_needs_and_deadline};
 use super::work::{Blame, Work};
 
 /// The ledger of a lower level wrote this for `rolled_back`, and two versions must come to the same messages.
@@ -56,6 +58,15 @@ impl FlowView {
         !self.is_redo(ledger) || ledger.flows.has_run(self.id)
     }
 
+    /// Whether this later step has a success that a final step may still take back (PROTOCOL I13). Timers are counted apart.
+    fn is_provisional(&self, ledger: &Ledger, step: u32) -> bool {
+        let (Some(member), Ok(verdict)) = (self.flow.members.get(step as usize), self.verdict(step)) else { return false };
+        if step == 0 || !verdict.is_success() || member.stage().is_final() || ledger.level() < level::ROLL_BACKS {
+            return false;
+        }
+        ledger.occurrences().has_final_roll_back(&self.flow) && ledger.key_of(self.id).is_none()
+    }
+
     fn blame(&self, flow: Verdict) -> Result<Blame, Broken> {
         Ok(Blame { culprit: self.flow.member(flow.step as usize)?.job, flow })
     }
@@ -80,8 +91,11 @@ pub(super) fn step_ended(
     ledger.flows.note_verdict(id, verdict);
 
     if view.counts(ledger) {
-        // Whether a branch was needless shows only at the end of the flow.
-        if step > 0 && verdict != Verdict::NOT_NEEDED {
+        if view.is_provisional(ledger, step) {
+            let work = Work::of_step(ledger, at, MemberId::of_step(id, step), verdict, Some(row.clone()))?;
+            note_for_needs_and_deadline(ledger, turn, &work);
+        } else if step > 0 && verdict != Verdict::NOT_NEEDED {
+            // Whether a branch was needless shows only at the end of the flow.
             judge_step(ledger, turn, at, &view, step, Some(row.clone()))?;
         }
         // The targets of the root hear of a failure at once, because another branch can take hours.
@@ -106,8 +120,16 @@ pub(crate) fn flow_ended(ledger: &mut Ledger, turn: &mut Turn, at: UnixMs, id: R
     let counts = view.counts(ledger);
     if counts {
         for step in 1..view.verdicts.len() as u32 {
-            judge_step(ledger, turn, at, &view, step, None)?;
+            if !view.is_provisional(ledger, step) {
+                judge_step(ledger, turn, at, &view, step, None)?;
+            } else if ledger.flows.note_judged(id, step) {
+                let work = Work::of_step(ledger, at, MemberId::of_step(id, step), view.verdict(step)?, None)?;
+                judge_health(ledger, turn, &work);
+            }
         }
+    }
+    if counts && ledger.level() >= level::ROLL_BACKS {
+        release_former_steps(ledger, at, id, flow);
     }
     // A backfill reports also the times that it could not start.
     if counts || flow.resumes == 0 {
