@@ -246,7 +246,8 @@ impl Core {
 
     /// Returns the commands to propose now. `has_changes`: changes are waiting that need a decision first (PROTOCOL B3).
     pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, has_changes: bool) -> TurnCommands {
-        self.leads_since.get_or_insert(now);
+        // If its clock was ahead then, the leader would count as new until that time has come.
+        self.leads_since = Some(self.leads_since.map_or(now, |since| since.min(now)));
         fleet.index = FleetIndex::default();
         if let Some(rewind) = self.rewind(ledger, now) {
             return TurnCommands { first: Some(rewind), takes_changes: false, others: Vec::new() };
