@@ -157,19 +157,11 @@ impl User<'_> {
     pub fn mark_all_steps(&mut self, run: RunId, reason: String, requester: Requester) {
         let (desk, at) = (self.desk(), self.now.0);
         self.send("POST /runs/{run}/mark-done", async move |engine| {
-            let family = engine.occurrences_with(run).await?;
-            let (Some(root), Some(own)) = (family.first(), family.iter().find(|it| it.run_id == run)) else {
-                return Err(EngineError::NoSuchRun);
-            };
-            let mut steps = root.steps_left();
-            if steps.is_empty() {
-                steps.push(own.job_id);
-            }
-            let request = RepairRequest::MarkDone { steps: steps.clone(), reason, values: Values::new() };
-            let plan = engine.plan_repair(run, request, &requester).await?;
+            let plan = engine.plan_repair(run, RepairRequest::mark(true, reason, Values::new()), &requester).await?;
             // If no answer comes, the steps may be marked.
-            let due = root.due_at.0;
-            let calls = steps.iter().map(|step| Call { at, ask: Ask::MarkDone, job: Some(step.0), times: due..=due });
+            let due = plan.root.due_at.0;
+            let steps = plan.command.iter().flat_map(|repair| repair.action.jobs());
+            let calls = steps.map(|step| Call { at, ask: Ask::MarkDone, job: Some(step.0), times: due..=due });
             desk.0.lock().unwrap().marks.extend(calls);
             engine.repair(plan, requester).await
         });

@@ -71,8 +71,7 @@ pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
     let run = request.run_id()?;
     let requester = context.caller.requester(request.key()?);
     let MarkDone { reason, values, all_steps } = json::read(request.object_or_none().await?, &context.present())?;
-    let steps = context.engine.for_occurrences().steps_to_mark(run, all_steps).await?;
-    let mark = RepairRequest::MarkDone { steps, reason, values };
+    let mark = RepairRequest::mark(all_steps, reason, values);
     let Notes { doubts, warnings } = older_repairs::of_mark(&context, run).await;
     let repaired = context.engine.for_occurrences().repair(run, mark, requester).await?;
     reply::json(StatusCode::ACCEPTED, &Repaired { doubts, warnings, ..repaired })

@@ -29,15 +29,32 @@ pub enum RepairRequest {
         reason: String,
         values: Values,
     },
+    /// Records all steps that have work left as done.
+    MarkAllSteps { reason: String, values: Values },
     /// One of the repeats, unless a guard refuses it.
     Guarded(Box<RepairRequest>, RepeatGuards),
 }
 
 impl RepairRequest {
+    /// A mark of the run's own step, or of all steps.
+    #[doc(hidden)]
+    pub fn mark(all_steps: bool, reason: String, values: Values) -> RepairRequest {
+        if all_steps {
+            RepairRequest::MarkAllSteps { reason, values }
+        } else {
+            RepairRequest::MarkDone { steps: Vec::new(), reason, values }
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn is_mark(&self) -> bool {
+        matches!(self, RepairRequest::MarkDone { .. } | RepairRequest::MarkAllSteps { .. })
+    }
+
     /// The steps that it names.
     pub fn steps(&self) -> &[JobId] {
         match self {
-            RepairRequest::Repeat | RepairRequest::RepeatRest => &[],
+            RepairRequest::Repeat | RepairRequest::RepeatRest | RepairRequest::MarkAllSteps { .. } => &[],
             RepairRequest::RepeatFrom(steps) | RepairRequest::RepeatOnly(steps) | RepairRequest::MarkDone { steps, .. } => steps,
             RepairRequest::Guarded(repeat, _) => repeat.steps(),
         }

@@ -31,7 +31,7 @@ pub(super) fn in_words(reader: &Reader, objection: Objection, field: &str) -> Fl
         Objection::StepsMayHaveRun => FlowError::new(
             ErrorCode::HistoryUnknown,
             "a mark would start the later steps, and they may have run already",
-            "Check their work. `chrono-flow repair JOB --run RUN --dry-run` names the ways out",
+            "Check their work. If it is done too, mark all steps, with `--all-steps`. Otherwise use `repair`",
         ),
         Objection::FlowUnknown => FlowError::new(
             ErrorCode::HistoryUnknown,

@@ -51,7 +51,7 @@ pub(super) async fn plan(
         unguarded => unguarded,
     };
     let Work { mut family, run } = read_work(&mut reader, named, run, &asked).await?;
-    if matches!(asked, RepairRequest::MarkDone { .. }) {
+    if asked.is_mark() {
         note_later_flow(&mut reader, &mut family).await?;
     }
     let row = family.run(run).ok_or(EngineError::NoSuchRun)?;
@@ -87,7 +87,7 @@ async fn read_work(reader: &mut Reader<'_>, family: Family, run: RunId, asked: &
     }
     let step = family.run(run).ok_or(EngineError::NoSuchRun)?;
     match reader.flow_of_stray(step).await? {
-        Some(family) if !matches!(asked, RepairRequest::MarkDone { .. }) => Ok(Work { run: family.occurrences[0].run_id, family }),
+        Some(family) if !asked.is_mark() => Ok(Work { run: family.occurrences[0].run_id, family }),
         _ => Err(in_words(reader, Objection::StepsUnknown, "from").into()),
     }
 }

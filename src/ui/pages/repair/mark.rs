@@ -6,7 +6,7 @@ use crate::pages::job::has_later_steps;
 use crate::pages::occurrences::{due, notice};
 use crate::time::Clock;
 use crate::widgets::{icon, input, listed};
-use chrono_flow_model::{JobFlow, Occurrence, Run};
+use chrono_flow_model::{JobFlow, Occurrence, On, Run};
 
 pub struct MarkPage<'a> {
     pub run: &'a Run,
@@ -24,6 +24,7 @@ pub struct MarkPage<'a> {
 pub fn mark_done(page: &MarkPage, clock: &Clock) -> Markup {
     let run = page.run;
     let has_later_steps = !page.all_steps && has_later_steps(page.flow, run.job_id);
+    let has_clean_up = page.flow.steps.iter().flat_map(|step| &step.after).any(|edge| edge.on == On::FlowEnd);
     html! {
         main #main.start {
             nav.crumbs aria-label="Folder" { a href={ "/ui/jobs/" (run.job_id) } { bdi { (run.job_name) } } " /" }
@@ -31,10 +32,14 @@ pub fn mark_done(page: &MarkPage, clock: &Clock) -> Markup {
             @if let Some(it) = page.occurrence { (notice(it, None, clock)) }
             @if page.all_steps {
                 p { "This records that somebody did the work of " b { "all steps that are not done" } " by hand. Their commands don’t run." }
+                @if has_clean_up { p { "A step with " code { "flow_end" } " runs once more, as after each repair." } }
             } @else {
                 p {
                     "This records that somebody did the work of " b { bdi { (run.job_name) } } " by hand. Its command does not run."
-                    @if has_later_steps { " The steps that wait for its success then start." }
+                    @if has_later_steps {
+                        " The steps that wait for its success then start. If they are done too, "
+                        a href={ "/ui/runs/" (run.id) "/mark-done?all_steps=true" } { "mark all steps" } "."
+                    }
                 }
             }
             @if !page.paused.is_empty() { p { "These steps are paused, and will not run: " b { bdi { (listed(page.paused.iter().cloned())) } } "." } }

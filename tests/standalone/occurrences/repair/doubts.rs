@@ -140,12 +140,58 @@ fn a_manual_run_of_any_step_that_would_run_is_a_doubt_which_its_mark_ends() {
     assert_eq!(site.repair_at("extract", due)["run"], json!(["load"]));
 }
 
+const ETL: &str = "{name: extract, parameters: {WHO: all}}\n{name: load, after: [extract]}\n{name: mail, after: [load]}";
+const ALERT: &str = "{name: alert, after: [{job: mail, on: failure}]}";
+
+#[test]
+fn a_manual_flow_is_a_doubt_only_for_the_newest_night_and_with_its_parameters() {
+    let site = Site::new(ETL);
+    let [_, _] = [(); 2].map(|()| site.fail_once("extract", "load"));
+    let plan = || site.repair("extract", json!({"all": true, "dry_run": true}), 200);
+    site.ends("extract", site.run_with("extract", json!({"flow": true, "parameters": {"WHO": "ann"}})), "done");
+    assert_eq!(states(&plan()), ["planned", "planned"]);
+    site.run_to("extract", "done");
+    assert_eq!(states(&plan()), ["planned", "in_doubt"]);
+}
+
+#[test]
+fn no_mark_is_advised_that_would_hide_a_step_which_has_not_run_for_the_night() {
+    // The manual flow has failed in `mail`. Or only `mail` has run by hand, before the load of the night.
+    for (by_hand, result) in [("extract", "failed"), ("mail", "done")] {
+        let site = Site::new(ETL);
+        let due = site.fail_once("extract", "load");
+        if result == "failed" {
+            site.set("mail", "fail");
+        }
+        site.run_to(by_hand, result);
+        let doubt = site.doubts("extract", due, "may_be_done");
+        assert!(matches!(commands(&doubt)[..], [force] if force.ends_with("--force")), "{doubt}");
+    }
+}
+
+#[test]
+fn a_mark_of_all_steps_starts_nothing_after_idle_work() {
+    let site = Site::new("{name: poll, idle_exit_codes: [3]}\n{name: load, after: [poll]}");
+    site.set("poll", "idle");
+    let due = site.fire_to("poll", "done idle");
+    assert_eq!(site.ask("mark-done", "poll", due, json!({"reason": "by hand", "all_steps": true}), 409)["code"], "done_already");
+    assert!(site.started("load").is_empty());
+}
+
+#[test]
+fn good_parts_of_a_step_that_no_longer_fans_out_are_a_doubt() {
+    let site = Site::new("{name: list}\n{name: pay, after: [list], fan_out: {shards: 2}}");
+    let due = site.fail_once("list", "pay.1");
+    site.patch("pay", json!({"fan_out": null}));
+    assert_has(site.doubts("list", due, "may_be_done"), "runs as one command");
+}
+
 const WITH_ROLL_BACK: &str =
     "{name: load}\n{name: publish, after: [load]}\n{name: undo, after: [{job: load, on: flow_failure}], undoes: true}";
 
 #[test]
 fn a_night_that_a_manual_flow_has_done_is_marked_as_a_whole_and_runs_nothing() {
-    let site = Site::new(&format!("{WITH_ROLL_BACK}\n{{name: mail, after: [publish]}}"));
+    let site = Site::new(&format!("{WITH_ROLL_BACK}\n{{name: mail, after: [publish]}}\n{ALERT}"));
     let due = site.fail_once("load", "publish");
     site.run_to("load", "done");
     let commands_done = || ["load", "publish", "mail", "undo"].map(|command| site.done(command).len());

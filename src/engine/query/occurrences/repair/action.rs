@@ -19,6 +19,14 @@ impl Planner<'_> {
                 let jobs = self.steps_to_mark(run, steps)?;
                 Ok(RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values })
             }
+            RepairRequest::MarkAllSteps { reason, values } => {
+                let steps = self.root.steps_left();
+                // A job without later steps lists none. In a flow, an empty list would mark the step of the run, and start the others.
+                if steps.is_empty() && !self.root.steps.is_empty() {
+                    return Err(Objection::DoneAlready(Vec::new()));
+                }
+                self.action_for(run, RepairRequest::MarkDone { steps, reason, values }, author)
+            }
         }
     }
 

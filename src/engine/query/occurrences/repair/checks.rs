@@ -5,6 +5,7 @@ use chrono_flow_model::occurrences::history::{Family, parts_of};
 use chrono_flow_model::{JobId, OccurrenceResult, On, RepairRequest, Run, WorkerId};
 
 use super::draft::{Draft, Step};
+use super::past::handles_failure_of_marked;
 use super::plan::Objection;
 use super::planner::{Origin, Planner};
 
@@ -26,7 +27,7 @@ impl Planner<'_> {
             return Err(Objection::FlowUnknown);
         }
         // A repeat of a run for `CUSTOMER=42` would get the default customer. A mark does not run that command.
-        if self.may_have_lost_values() && !matches!(asked, RepairRequest::MarkDone { .. }) {
+        if self.may_have_lost_values() && !asked.is_mark() {
             return Err(Objection::ValuesUnknown);
         }
         Ok(())
@@ -85,7 +86,8 @@ impl Planner<'_> {
                 Some(On::FlowEnd) => false,
                 // A roll-back runs only if work is left. It would then undo what the original has repaired.
                 Some(On::FlowFailure) => leaves_work_undone,
-                Some(On::Success | On::Failure | On::Done) | None => true,
+                Some(On::Failure) => !handles_failure_of_marked(draft, step),
+                Some(On::Success | On::Done) | None => true,
             };
             if does_harm {
                 return Err(Objection::StepsMayHaveRun);

@@ -34,6 +34,8 @@ pub struct Later {
     pub job: JobId,
     /// It does the same work in the later steps, too.
     pub has_steps: bool,
+    /// Its flow has done each step that the occurrence has left.
+    pub has_done_all: bool,
 }
 
 impl Planner<'_> {
@@ -112,7 +114,7 @@ impl Planner<'_> {
             let time = self.local_time(redone.run.instant());
             match self.origin() {
                 Origin::Timer => format!("the later run {} for {time} has the same key or parameters", redone.run),
-                Origin::Schedule | Origin::Manual => format!("the manual run {} at {time} does the same", redone.run),
+                Origin::Schedule | Origin::Manual => format!("the manual run {} at {time} may do the same", redone.run),
             }
         } else if let Some(twin) = context.others.iter().find(|other| self.is_twin(other)) {
             format!("the run for {} has the same day and parameters", self.local_time(twin.due_at))
@@ -120,6 +122,8 @@ impl Planner<'_> {
             format!("the run for {} has handled everything since the success before it", self.local_time(covered))
         } else if self.has_swapped_done_step(choice) {
             "a step that was done has left the flow, and a new one has come".to_owned()
+        } else if choice.steps().any(|step| self.keeps_parts(step) && !self.fans_out(step.member.job)) {
+            "parts of a step have succeeded, and it now runs as one command".to_owned()
         } else if self.lacks_rows_of_parts(choice, past) {
             "the record does not say which parts of a fan-out have succeeded".to_owned()
         } else {
@@ -157,7 +161,8 @@ impl Planner<'_> {
                 }
             }
             if let Some(worker) = self.absent_worker_with_kept_work(choice) {
-                return Some((format!("The steps must run on the worker {worker} (`same_worker`), which takes no runs now."), root));
+                let text = format!("The steps would wait until the worker {worker} (`same_worker`) is back, and no longer drained.");
+                return Some((text, root));
             }
         }
         let gone = gone?;
@@ -194,6 +199,10 @@ impl Planner<'_> {
             None => parts_of(whole, &self.family.runs).values().any(|part| part.state == RunState::Succeeded),
         };
         has_good_part && step.is_selected() && !step.runs_anew()
+    }
+
+    fn fans_out(&self, job: JobId) -> bool {
+        self.ledger.job(job).is_some_and(|job| job.spec.fan_out.is_some())
     }
 
     /// Whether another occurrence is for the same day, and has the better claim to its work. Of two such, only one is ever without doubt.
@@ -258,18 +267,24 @@ impl Planner<'_> {
         let run: &Run = self.counted_run(step).filter(|run| !is_split_time(run))?;
         let redone_by = context.redone.filter(|redone| redone.has_steps).map(|redone| redone.run);
         let planner = Planner { root: &Occurrence { redone_by, ..self.root.clone() }, ..*self };
-        if planner.accepts_mark(run, Vec::new()) {
+        // A repair keeps a marked step. So if `mail` were marked before `load` is done, no mail would follow that load.
+        if !self.waits_for_undone_step(run) && planner.accepts_mark(run, false) {
             return Some(Advice::mark_done(run.id));
         }
-        // The mark of one step would start the later ones, which the other flow has run too.
-        if redone_by.is_some() && planner.accepts_mark(run, self.root.steps_left()) {
+        // The mark of one step would start the later ones, which may have run too.
+        let may_all_be_done = context.redone.map_or(self.root.may_be_done(), |redone| redone.has_done_all);
+        if may_all_be_done && planner.accepts_mark(run, true) {
             return Some(Advice::mark_all_steps(run.id));
         }
         None
     }
 
-    fn accepts_mark(&self, run: &Run, steps: Vec<JobId>) -> bool {
-        let mark = RepairRequest::MarkDone { steps, reason: String::new(), values: Values::new() };
+    fn waits_for_undone_step(&self, run: &Run) -> bool {
+        self.family.of(run.job_id).is_some_and(|step| step.cause == Some(Cause::Upstream))
+    }
+
+    fn accepts_mark(&self, run: &Run, all_steps: bool) -> bool {
+        let mark = RepairRequest::mark(all_steps, String::new(), Values::new());
         let Ok(plan) = self.plan(run, mark, Request { id: Uuid::nil(), is_named: false }, "") else { return false };
         plan.command.is_some_and(|repair| self.ledger.occurrences().obstacle_to(&repair).is_none())
     }

@@ -22,7 +22,7 @@ struct AllowedRepair {
 impl OccurrenceGuard<'_> {
     /// If the caller may not see the root, the answer has the occurrence of the run's own job.
     pub async fn repair(&self, run: RunId, request: RepairRequest, requester: Requester) -> Outcome<Repaired> {
-        if let RepairRequest::MarkDone { reason, values, .. } = &request {
+        if let RepairRequest::MarkDone { reason, values, .. } | RepairRequest::MarkAllSteps { reason, values } = &request {
             check_mark(reason, values)?;
         }
         let engine = self.engine.get()?;
@@ -47,16 +47,6 @@ impl OccurrenceGuard<'_> {
     pub async fn preview_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<RepairPlan> {
         let AllowedRepair { plan, own } = self.allow_repair(run, request, requester).await?;
         Ok(RepairPlan { root: own, command: None, ..plan })
-    }
-
-    /// The `steps` of a mark. An empty list means the step of the run. The list has hidden steps too, so that `repair` refuses the mark.
-    pub async fn steps_to_mark(&self, run: RunId, all_steps: bool) -> Outcome<Vec<JobId>> {
-        if !all_steps {
-            return Ok(Vec::new());
-        }
-        self.run_seen(run).await?;
-        let family = self.engine.get()?.occurrences_with(run).await?;
-        Ok(family.first().map(Occurrence::steps_left).unwrap_or_default())
     }
 
     async fn allow_repair(&self, run: RunId, request: RepairRequest, requester: &Requester) -> Outcome<AllowedRepair> {
@@ -85,7 +75,8 @@ impl OccurrenceGuard<'_> {
         self.need(self.over_job(job), Permit::Operate, "the job of this run")?;
         request.steps().iter().try_for_each(|step| self.need(self.over_job(*step), Permit::Operate, SELECTED))?;
         // The check of the values would confirm a guess of a later step's parameter.
-        if matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty()) {
+        let has_values = matches!(request, RepairRequest::MarkDone { values, .. } if !values.is_empty());
+        if has_values || matches!(request, RepairRequest::MarkAllSteps { .. }) {
             self.for_flows().need_flow(job, Permit::Operate).await?;
         }
         self.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job).ok_or(EngineError::NoSuchRun)

@@ -24,9 +24,8 @@ pub async fn ask(context: Arc<Context>, request: Request) -> Answer {
     let is_alone = occurrences.iter().any(|it| it.is_manual) && run.flow.as_ref().is_none_or(|place| place.steps == 1);
     let flow = if is_alone { JobFlow::default() } else { context.engine.for_flows().job_flow(job.id) };
     let all_steps = request.query.boolean("all_steps")?.unwrap_or_default();
-    let steps = context.engine.for_occurrences().steps_to_mark(run.id, all_steps).await?;
     // The plan only adds warnings. It may be refused for the lack of values that the user is about to type.
-    let blank = RepairRequest::MarkDone { steps, reason: String::new(), values: Values::new() };
+    let blank = RepairRequest::mark(all_steps, String::new(), Values::new());
     let plan = context.engine.for_occurrences().preview_repair(run.id, blank, &context.caller.requester(None)).await;
     let (paused, undone_by) = plan.map(|plan| (plan.paused, plan.undone_by)).unwrap_or_default();
     let page = MarkPage { run: &run, occurrence: occurrences.first(), flow: &flow, all_steps, paused: &paused, undone_by: &undone_by };
@@ -37,8 +36,7 @@ pub async fn ask(context: Arc<Context>, request: Request) -> Answer {
 /// Marks the step, and leads to the run that records this.
 pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
     let job = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id;
-    let steps = context.engine.for_occurrences().steps_to_mark(id, form.get("all_steps").is_some()).await?;
-    let mark = RepairRequest::MarkDone { steps, reason: form.text("reason").to_owned(), values: values(form.text("values"))? };
+    let mark = RepairRequest::mark(form.get("all_steps").is_some(), form.text("reason").to_owned(), values(form.text("values"))?);
     let root = context.engine.for_occurrences().repair(id, mark, context.caller.requester(None)).await?.occurrence;
     // The mark is made, so a failure to read it must not look like a refusal.
     let steps = context.engine.for_occurrences().occurrences_with(id).await.unwrap_or_default();

@@ -14,6 +14,7 @@ use crate::screen::{Screen, note};
 use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
 use chrono_flow_api::views::summaries::RepairedSummary;
 use chrono_flow_model::RunId;
+use chrono_flow_model::occurrences::advice::{Advice, Work};
 
 pub(super) enum Request {
     Repeat(RepeatRun),
@@ -55,7 +56,7 @@ fn flow_that_counts(api: &Api, id: &str) -> Option<Flow> {
 }
 
 fn show_notes(request: &Request, repaired: &RepairedSummary) {
-    let RepairedSummary { occurrence: _, stale, paused, reused, defaulted, old_defaults, undone_by, flow_id: _ } = repaired;
+    let RepairedSummary { occurrence, stale, paused, reused, defaulted, old_defaults, undone_by, flow_id: _ } = repaired;
     if !stale.is_empty() {
         note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
     }
@@ -74,7 +75,8 @@ fn show_notes(request: &Request, repaired: &RepairedSummary) {
     warn_of_old_defaults(old_defaults);
     if !undone_by.is_empty() {
         let names = undone_by.join(", ");
-        note(format_args!("warning: {names} may have undone steps that don't run again. If so, they need `repair --again`"));
+        let again = Advice::again(&occurrence.job_name, Work::Run(occurrence.run_id)).command;
+        note(format_args!("warning: {names} may have undone steps that don't run again. Only if so, when this has ended: {again}"));
     }
     if !paused.is_empty() {
         note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
