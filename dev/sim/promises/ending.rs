@@ -21,6 +21,8 @@ use super::observer::Observer;
 const END_MS_MAX: u64 = 400_000;
 /// The timers of a job may run one at a time, each with its retries and later steps.
 const TIMER_MS_MAX: u64 = 30_000;
+/// After a clock that was hours ahead, the advised backfill is larger. It would take hours too, so the admin cancels it.
+const BACKFILL_TIMES_MAX: u64 = 300;
 const NEEDS_MS_MAX: u64 = 10_000;
 /// A new leader has judged a deadline within this time.
 const JUDGING_MS: u64 = 8_000;
@@ -126,9 +128,10 @@ impl Sim {
                 .into_iter()
                 .filter(|job| !with_timers.contains(&job.id))
                 .for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
-            for Backfill { id, job_id, from, until, state, .. } in ledger.open_backfills().map(|open| open.progress.clone()) {
+            for Backfill { id, job_id, from, until, state, total, .. } in ledger.open_backfills().map(|open| open.progress.clone()) {
                 // A backfill pauses again and again at a time that a lost ledger has left unknown.
-                if state == BackfillState::Paused && !self.witness.earlier.is_empty() && self.now_ms - began_ms > END_MS_MAX / 2 {
+                let is_stuck = state == BackfillState::Paused && !self.witness.earlier.is_empty();
+                if (is_stuck || total > BACKFILL_TIMES_MAX) && self.now_ms - began_ms > END_MS_MAX / 2 {
                     let call = Call { at: self.now().0, ask: Ask::Cancel, job: Some(job_id.0), times: from.0..=until.0 };
                     self.observer.as_mut().unwrap().story.calls.push(call);
                     self.steer(leader, id, BackfillAction::Cancel);

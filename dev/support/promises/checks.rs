@@ -151,6 +151,7 @@ impl<'a> Checks<'a> {
         let was_left = |call: &Call| is_repeated || !truth.is_done(truth.root(job), due, Proof::Certain(call.at));
         truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due)
             || truth.stage(job) > 0 && truth.is_asked(&[Ask::MarkDone, Ask::Rest], job, due)
+            || truth.is_resumable_final_step(job) && truth.is_asked(&[Ask::Resume], job, due)
             || truth.is_handler(job) && truth.is_asked(&[Ask::Repair], job, due)
             || truth.asked(&[Ask::Again], job, due).any(covers_it)
             || truth.asked(&[Ask::From], job, due).any(|call| covers_it(call) && was_left(call))

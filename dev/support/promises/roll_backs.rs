@@ -14,6 +14,11 @@ impl Truth<'_> {
         self.flow(job).filter(move |handler| is_about_it(*handler) && self.specs(*handler).any(|spec| spec["undoes"] == true))
     }
 
+    /// After a final step, a plain resume is refused, unless that step says what it undoes. Then it runs anew, as after each repair.
+    pub fn is_resumable_final_step(&self, job: i64) -> bool {
+        self.stage(job) > 0 && self.specs(job).any(|spec| !spec["undoes"].is_null())
+    }
+
     /// The commands that came after this success in its flow, and were told that there is something to take back.
     fn roll_backs_of<'b>(&'b self, success: &'b Command) -> impl Iterator<Item = &'b Command> {
         let commands = self.undoers(success.job).flat_map(|handler| self.tries(handler, success.due)).copied();
@@ -21,7 +26,17 @@ impl Truth<'_> {
     }
 
     pub fn is_rolled_back(&self, success: &Command) -> bool {
-        success.flow.is_some() && !success.is_idle && self.roll_backs_of(success).any(|it| !it.has_no_process && !it.was_given_up)
+        let has_run = |it: &Command| !it.has_no_process && !it.was_given_up && self.has_run_as_handler(it);
+        success.flow.is_some() && !success.is_idle && self.roll_backs_of(success).any(has_run)
+    }
+
+    /// A manual flow that begins in the middle lacks the edges from other branches. Without its `on: failure`, a step is no handler.
+    fn has_run_as_handler(&self, command: &Command) -> bool {
+        let (job, due) = (command.job, command.due);
+        if self.stage(job) > 0 || !self.is_asked(&[Ask::RunAlone], job, due) {
+            return true;
+        }
+        self.edges[&job].iter().any(|(parent, on)| *on == "failure" && !self.tries(*parent, due).is_empty())
     }
 
     /// A handler also counts if it was lost before anybody saw its command, or if somebody has marked it as done.

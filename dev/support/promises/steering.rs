@@ -26,7 +26,11 @@ impl Checks<'_> {
         let is_true = result != "done" || truth.stage(job) == Truth::AT_END && earlier.iter().all(has_succeeded);
         self.demand(is_true, GreenMeansDone, work, "a final step got the wrong result");
 
-        let repairs = repairs(truth, due).filter(|it| it.at <= command.started).count();
+        let mut rounds = Vec::from_iter(repairs(truth, due));
+        if truth.is_resumable_final_step(job) {
+            rounds.extend(truth.asked(&[Ask::Resume], job, due));
+        }
+        let repairs = rounds.iter().filter(|it| it.at <= command.started).count();
         let own = truth.tries(job, due).iter().filter(|it| it.flow == command.flow && it.shard == command.shard);
         let successes = own.filter(|it| it.started < command.started && it.end == End::Succeeded && !it.was_given_up).count();
         self.demand(successes <= repairs, DoneOnce, work, "a final step ran twice in one round");

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::story::{Ask, Call, Command, End, Ms, Story};
+use super::story::{Ask, Call, Command, End, Ms, Repair, RepairAnswer, Story};
 
 /// Runs are planned ahead, so a new step joins only the flows that are due this much later.
 pub const AHEAD_MS: Ms = 4_000;
@@ -203,6 +203,10 @@ impl<'a> Truth<'a> {
         let began = self.tries(job, due).first().map_or(due, |first| first.started.min(due));
         // A run without its flow is all the work if the steps are deleted before its end.
         let last_began = self.tries(job, due).last().map_or(Ms::MAX, |last| if last.flow.is_none() { last.ended } else { last.started });
+        // A repair goes by the jobs of its own time. If the step that failed was deleted, it needs no command.
+        let is_in_time = |it: &&Repair| !matches!(proof, Proof::By(at) if it.sent > at);
+        let repairs = self.story.repairs.iter().filter(|it| it.job == job && it.due == due && it.answer != RepairAnswer::Done);
+        let last_began = repairs.filter(is_in_time).map(|it| it.answered).fold(last_began, Ms::max);
         let mut joined = BTreeSet::from([job]);
         for step in self.flow(job).filter(|step| self.root(job) == job && *step != job) {
             let existed = self.story.jobs[&step][0].at + AHEAD_MS < began && self.deleted_at(step).is_none_or(|at| at > last_began);
