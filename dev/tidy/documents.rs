@@ -87,8 +87,9 @@ fn docker_gets_every_file_that_the_program_includes() {
 
 #[test]
 fn each_difference_from_a_release_has_an_accepted_reason() {
-    let has_reason =
-        |line: &str| ["Corrected result", "New field", "New wording"].iter().any(|kind| line.contains(&format!(" @@ {kind}: ")));
+    let has_reason = |line: &str| {
+        ["Corrected result", "New field", "New wording", "Changed page"].iter().any(|kind| line.contains(&format!(" @@ {kind}: ")))
+    };
     for (path, text) in files("tests/releases/differences", "patch") {
         assert_none(text.lines().filter(|line| line.starts_with("@@") && !has_reason(line)).map(|line| format!("{path}: {line}")));
     }

@@ -9,7 +9,7 @@ use crate::user::{Form, User, has, says};
 use super::YES;
 
 pub fn timers(user: &mut User, api: &Api) {
-    let command = "test $CHRONO_FLOW_KEY = first -a $CHRONO_FLOW_TRIGGER != timer";
+    let command = "test $CHRONO_FLOW_KEY-$CHRONO_FLOW_TRIGGER = first-repeat";
     let job = api.create(json!({"name": "remind", "command": command, "worker_selector": {"stays": "yes"}}));
     user.has_changed(1);
     let page = format!("/ui/jobs/{}/timers", job["id"]);
