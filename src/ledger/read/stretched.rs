@@ -1,7 +1,6 @@
 //! The run of a root, stretched over its flow: it can be late or take too long until the flow ends.
 
 use crate::groups::Group;
-use crate::kind::RunOrigin;
 use chrono_flow_model::runs::flow::flow_result;
 use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
 
@@ -10,7 +9,7 @@ use super::notifications::Notifications;
 impl Notifications<'_> {
     /// The row of an open run or flow that can be late, or take too long.
     pub fn watched_run(self, id: RunId) -> Option<Run> {
-        if self.ledger.backfill_of(id).is_some() || self.is_beside_due_time(id) {
+        if self.ledger.backfill_of(id).is_some() {
             return None;
         }
         if let Some(flow) = self.ledger.group(id).filter(|flow| flow.ended_at.is_none()) {
@@ -21,17 +20,6 @@ impl Notifications<'_> {
             run.error = Some("it waits for its `locks` or `needs`, a previous run, a retry, or a worker".into());
         }
         Some(run)
-    }
-
-    /// The alarm about a slow dry run would outlast the repair of the night, because that is the older work (PROTOCOL K2).
-    fn is_beside_due_time(self, id: RunId) -> bool {
-        let ledger = self.ledger;
-        let (job, origin) = match (ledger.open_run(id), ledger.group(id)) {
-            (Some(run), _) => (run.job, ledger.kind_of(run).origin),
-            (None, Some(flow)) => (flow.job(), ledger.origin_of_flow(id)),
-            (None, None) => return false,
-        };
-        origin == RunOrigin::Manual && ledger.occurrences().is_beside_due_time(job, id, ledger.watermark())
     }
 
     /// Whether the success of a run may turn a check green. A step leaves the checks of its root to the end of the flow, and says nothing

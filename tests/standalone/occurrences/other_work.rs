@@ -56,30 +56,6 @@ fn a_run_with_other_parameters_ends_no_alarm_of_a_due_time() {
 }
 
 #[test]
-fn a_slow_run_with_other_parameters_opens_no_alarm_that_outlasts_the_repair() {
-    let site = Site::new(&format!("{BILL}\n{{name: clock, notify: {{to: [team], long_running_after_s: 1}}}}"));
-    site.set("bill", "fail");
-    let due = site.fire_to("bill", "failed");
-    site.hears("ops", &["bill failure"]);
-    site.clear("bill", "fail");
-
-    site.patch("bill", json!({"notify": {"to": ["ops"], "long_running_after_s": 1}}));
-    site.set("bill", "hold-ann");
-    let dry = site.run_for("bill", "ann");
-    site.wait_starts("bill", 2);
-    // The message about a run that has started later shows that the leader has looked.
-    site.set("clock", "hold");
-    site.run("clock");
-    site.hears("team", &["clock long_running"]);
-    site.clear("bill", "hold-ann");
-    site.ends("bill", dry, "done");
-
-    site.patch("bill", json!({"notify": {"to": ["ops"], "long_running_after_s": 600}}));
-    site.ask("repeat", "bill", due, json!({}), 202);
-    site.hears("ops", &["bill recovery"]);
-}
-
-#[test]
 fn a_due_time_that_fails_after_a_run_with_other_parameters_opens_its_alarm() {
     let site = Site::new(BILL);
     site.set("bill", "hold-all");
