@@ -211,7 +211,11 @@ pub struct Signals {
 impl Signals {
     pub fn listen() -> Result<Signals> {
         let listen = |kind| signal(kind).context("can't listen for signals");
-        Ok(Signals { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())?, was_interrupted: false })
+        // A signal is lost if it comes just after its handler is installed. The supervisor sends SIGINT as soon as it sees both handlers,
+        // so that one comes first.
+        let interrupt = listen(SignalKind::interrupt())?;
+        let terminate = listen(SignalKind::terminate())?;
+        Ok(Signals { terminate, interrupt, was_interrupted: false })
     }
 
     pub async fn next(&mut self) {
