@@ -47,7 +47,10 @@ pub(in crate::requests::occurrences) async fn plan(
     requester: &Requester,
     now: UnixMs,
 ) -> Result<Vec<PlannedRepair>, EngineError> {
-    inner.catch_up().await;
+    // A controller that is cut off would plan by old results, and deny runs that a message has just named.
+    if !inner.catch_up().await {
+        return Err(EngineError::NoLeader("there is no leader, or it is still reading the database".into()));
+    }
     let mut reader = Reader { wants_parts: true, ..Reader::lenient(inner) };
     if reader.ledger.on_hold_since().is_some() {
         return Err(EngineError::Conflict(ON_HOLD.into()));
