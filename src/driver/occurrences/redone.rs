@@ -113,7 +113,7 @@ async fn set_again(reader: &mut Reader<'_>, root: &Occurrence) -> Result<Option<
         run: timer.run_id(),
         job: root.job_id,
         has_steps: false,
-        has_done_all: false,
+        has_done_all: true,
     })))
 }
 

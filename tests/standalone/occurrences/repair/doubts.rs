@@ -7,6 +7,7 @@ use crate::api::instant;
 use crate::caller::text;
 use crate::occurrences::cautions::plan_page;
 use crate::occurrences::site::{Site, assert_has};
+use crate::server::now_ms;
 
 fn commands(doubt: &Value) -> Vec<&str> {
     doubt["ways_out"].as_array().unwrap().iter().map(|advice| text(&advice["command"])).collect()
@@ -176,6 +177,34 @@ fn a_mark_of_all_steps_starts_nothing_after_idle_work() {
     let due = site.fire_to("poll", "done idle");
     assert_eq!(site.ask("mark-done", "poll", due, json!({"reason": "by hand", "all_steps": true}), 409)["code"], "done_already");
     assert!(site.started("load").is_empty());
+}
+
+#[test]
+fn a_mark_of_all_steps_covers_a_step_that_was_added_after_a_night_without_a_flow() {
+    let site = Site::new("{name: load}");
+    let due = site.fail_once("load", "load");
+    site.add("{name: mail, after: [load]}");
+    site.ask("mark-done", "load", due, json!({"reason": "by hand", "all_steps": true}), 202);
+    site.ends("load", due, "done marked_done");
+    assert!(site.started("mail").is_empty());
+}
+
+#[test]
+fn the_mark_that_is_advised_for_a_timer_which_was_set_again_starts_no_step() {
+    let site = Site::new(WITH_ROLL_BACK);
+    let timer = format!("PUT {}/timers/order-1", site.path("load"));
+    let due = now_ms();
+    site.set("publish", "fail");
+    site.admin.send(&timer, json!({"at": instant(due)}), 201);
+    site.ends("load", due, "failed");
+    site.clear("publish", "fail");
+    site.admin.send(&timer, json!({"at": instant(due + 3_600_000)}), 201);
+
+    let plan = site.repair("load", json!({"key": ["order-1"], "dry_run": true}), 409);
+    let mark = commands(&plan["occurrences"][0]["doubts"][0])[0].strip_prefix("chrono-flow ").unwrap();
+    site.client().ok(mark);
+    site.ends("load", due, "done marked_done");
+    assert_eq!(site.started("publish").len(), 1);
 }
 
 #[test]

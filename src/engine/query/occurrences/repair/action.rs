@@ -1,7 +1,7 @@
 //! Turns a request into the action of the ledger, which names its steps.
 
 use chrono_flow_ledger::RepairAction;
-use chrono_flow_model::{JobId, OccurrenceResult, OnWorkerLost, Reason, RepairRequest, Run, Verdict};
+use chrono_flow_model::{Cause, JobId, OccurrenceResult, OnWorkerLost, Reason, RepairRequest, Run, Verdict};
 
 use super::plan::Objection;
 use super::planner::Planner;
@@ -20,7 +20,7 @@ impl Planner<'_> {
                 Ok(RepairAction::MarkDone { jobs, note: format!("{author} marked it as done: {reason}"), values })
             }
             RepairRequest::MarkAllSteps { reason, values } => {
-                let steps = self.root.steps_left();
+                let steps = self.all_steps_to_mark()?;
                 // A job without later steps lists none. In a flow, an empty list would mark the step of the run, and start the others.
                 if steps.is_empty() && !self.root.steps.is_empty() {
                     return Err(Objection::DoneAlready(Vec::new()));
@@ -54,6 +54,26 @@ impl Planner<'_> {
             left.push(root.job_id);
         }
         Ok(RepairAction::RepeatRest(left))
+    }
+
+    /// The steps with work left in the flow that the mark goes on with. Any that it left out would start.
+    fn all_steps_to_mark(&self) -> Result<Vec<JobId>, Objection> {
+        let mut steps = self.root.steps_left();
+        if self.root.flow_id.is_some() {
+            // The occurrence also lists the steps of its earlier flows.
+            steps.retain(|job| self.family.of(*job).is_none_or(|step| step.flow_id == self.root.flow_id));
+            return Ok(steps);
+        }
+        // Work without a flow gets one by today's edges. That also has the steps which were added since.
+        let today = self.new_flow(&self.whole_repeat())?.members;
+        let unstarted = Verdict::new(OccurrenceResult::Missed, Cause::Upstream);
+        let verdicts = Verdict::of_steps(today.iter().map(|step| (unstarted, &step.after[..])));
+        for (step, verdict) in today.iter().zip(verdicts) {
+            if verdict.has_work_left() && !step.stage().is_final() && !steps.contains(&step.job) {
+                steps.push(step.job);
+            }
+        }
+        Ok(steps)
     }
 
     /// The steps that the request names, or else that of its run.

@@ -34,7 +34,7 @@ pub struct Later {
     pub job: JobId,
     /// It does the same work in the later steps, too.
     pub has_steps: bool,
-    /// Its flow has done each step that the occurrence has left.
+    /// It stands for each step that the occurrence has left.
     pub has_done_all: bool,
 }
 
@@ -267,8 +267,9 @@ impl Planner<'_> {
         let run: &Run = self.counted_run(step).filter(|run| !is_split_time(run))?;
         let redone_by = context.redone.filter(|redone| redone.has_steps).map(|redone| redone.run);
         let planner = Planner { root: &Occurrence { redone_by, ..self.root.clone() }, ..*self };
+        let would_start_redone_steps = context.redone.is_some_and(|redone| redone.has_done_all) && self.root.steps_left().len() > 1;
         // A repair keeps a marked step. So if `mail` were marked before `load` is done, no mail would follow that load.
-        if !self.waits_for_undone_step(run) && planner.accepts_mark(run, false) {
+        if !would_start_redone_steps && !self.waits_for_undone_step(run) && planner.accepts_mark(run, false) {
             return Some(Advice::mark_done(run.id));
         }
         // The mark of one step would start the later ones, which may have run too.
