@@ -159,7 +159,7 @@ fn form(page: &RepairPage) -> Markup {
         return html! { p.actions { (others) } };
     }
     html! {
-        @if planned.len() > 1 { p.muted { "They wait their turn, the oldest first." } }
+        @if planned.len() > 1 { p.muted { "The oldest goes first, and the others wait as " code { "overlap" } " says." } }
         form method="post" action="/ui/do" {
             input type="hidden" name="job" value=(job);
             input type="hidden" name="request_key" value=(page.request_key);

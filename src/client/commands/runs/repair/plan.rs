@@ -66,7 +66,7 @@ pub(super) fn show_start(screen: &Screen, entries: &[Entry]) -> Result<(), Failu
     match started {
         0 => {}
         1 => say(screen, "The repair has started.".to_owned())?,
-        count => say(screen, format!("{count} repairs have started. They take turns, the oldest first."))?,
+        count => say(screen, format!("{count} repairs have started. The oldest goes first, and the others wait as `overlap` says."))?,
     }
     screen.flush()
 }
