@@ -67,7 +67,8 @@ impl Checks<'_> {
         if is_free || !truth.specs(root).all(|spec| spec["same_worker"] == true) || truth.is_asked(&[Ask::MarkDone], job, due) {
             return;
         }
-        let last = truth.tries(root, due).iter().rfind(|it| it.flow == command.flow && it.started <= command.started);
+        let last =
+            truth.tries(root, due).iter().rfind(|it| it.flow == command.flow && it.key == command.key && it.started <= command.started);
         if let Some(of_root) = last.filter(|it| it.end == End::Succeeded && !it.was_given_up) {
             self.demand(of_root.worker == command.worker, GreenMeansDone, work, "a step left the worker of its root");
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::story::{Ask, Call, Command, End, Ms, Repair, RepairAnswer, Story};
+use super::timers::REQUEST_MS_MAX;
 
 /// Runs are planned ahead, so a new step joins only the flows that are due this much later.
 pub const AHEAD_MS: Ms = 4_000;
@@ -206,7 +207,7 @@ impl<'a> Truth<'a> {
         // A repair goes by the jobs of its own time. If the step that failed was deleted, it needs no command.
         let is_in_time = |it: &&Repair| !matches!(proof, Proof::By(at) if it.sent > at);
         let repairs = self.story.repairs.iter().filter(|it| it.job == job && it.due == due && it.answer != RepairAnswer::Done);
-        let last_began = repairs.filter(is_in_time).map(|it| it.answered).fold(last_began, Ms::max);
+        let last_began = repairs.filter(is_in_time).map(|it| it.answered.min(it.sent + REQUEST_MS_MAX)).fold(last_began, Ms::max);
         let mut joined = BTreeSet::from([job]);
         for step in self.flow(job).filter(|step| self.root(job) == job && *step != job) {
             let existed = self.story.jobs[&step][0].at + AHEAD_MS < began && self.deleted_at(step).is_none_or(|at| at > last_began);
