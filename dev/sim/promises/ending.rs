@@ -202,9 +202,11 @@ impl Sim {
         story.losses.extend(lost.map(|(_, run)| (run.job_id.0, run.scheduled_at.0)));
         // A manual run that never began its flow is on record as one without later steps, and is repaired as such.
         let store = self.store.lock().unwrap();
-        let unstarted =
-            store.kept.rows.values().filter(|(_, run)| run.trigger == Trigger::Manual && run.flow.is_none() && run.started_at.is_none());
-        for (_, Run { job_id, scheduled_at: UnixMs(due), .. }) in unstarted {
+        // Its repair may have begun before a restore of the database took its row.
+        let lost_rows = store.undone.iter().filter_map(|run| history.rows.get(run)).map(|(_, run)| run);
+        let rows = store.kept.rows.values().map(|(_, run)| run).chain(lost_rows);
+        let unstarted = rows.filter(|run| run.trigger == Trigger::Manual && run.flow.is_none() && run.started_at.is_none());
+        for Run { job_id, scheduled_at: UnixMs(due), .. } in unstarted {
             story.calls.push(Call { at: *due, ask: Ask::RunAlone, job: Some(job_id.0), times: *due..=*due });
         }
         // The oracle can't tell a manual run from another one of its instant, or from a fire. Users aim past them, but requests take time.
