@@ -23,7 +23,11 @@ impl Checks<'_> {
                 || truth.is_left_out(it.job, due)
                 || truth.has_succeeded(it.job, due, Proof::By(command.started))
         };
-        let is_true = result != "done" || truth.stage(job) == Truth::AT_END && earlier.iter().all(has_succeeded);
+        // With `undoes: false`, a late success still counts, and the next try of a step with `flow_failure` learns of it (PROTOCOL F3).
+        let has_late_success = earlier.iter().any(|it| it.was_given_up && it.end == End::Succeeded);
+        let may_follow_success =
+            truth.stage(job) == Truth::AT_END || has_late_success && truth.specs(job).any(|spec| spec["undoes"] == false);
+        let is_true = result != "done" || may_follow_success && earlier.iter().all(has_succeeded);
         self.demand(is_true, GreenMeansDone, work, "a final step got the wrong result");
 
         let mut rounds = Vec::from_iter(repairs(truth, due));
