@@ -71,6 +71,10 @@ impl Checks<'_> {
         if is_free || !truth.specs(root).all(|spec| spec["same_worker"] == true) || truth.is_asked(&[Ask::MarkDone], job, due) {
             return;
         }
+        // The flow follows such a try also without a mark, but then only its handlers run.
+        if truth.is_handler(job) && truth.story.losses.contains(&(root, due)) && truth.is_asked(&[Ask::Resume], job, due) {
+            return;
+        }
         let last =
             truth.tries(root, due).iter().rfind(|it| it.flow == command.flow && it.key == command.key && it.started <= command.started);
         if let Some(of_root) = last.filter(|it| it.end == End::Succeeded && !it.was_given_up) {
