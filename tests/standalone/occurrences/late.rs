@@ -1,11 +1,21 @@
 //! A worker is given up, and then brings the successes of its runs.
 
-use rustix::process::{Pid, Signal, kill_process};
+use std::process::Child;
+
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use serde_json::json;
 
 use super::advice::{advised, paste_twice};
 use super::site::{NEVER, Site, assert_has};
 use crate::server::eventually;
+
+/// Returns when all its threads have stopped. Until then, one of them could still report the end of a command.
+fn freeze(worker: &Child) {
+    let pid = Pid::from_child(worker);
+    kill_process(pid, Signal::STOP).unwrap();
+    let (_, status) = waitpid(Some(pid), WaitOptions::UNTRACED).unwrap().unwrap();
+    assert!(status.stopped());
+}
 
 fn warnings(site: &Site, line: &str) -> String {
     let output = site.client().command("", line).output().unwrap();
@@ -40,7 +50,7 @@ fn a_late_success_is_not_repeated_unless_it_was_rolled_back() {
     });
     let first_part = || site.list(&format!("{}/runs?state=succeeded", site.path("c/sum"))).pop();
     eventually("the first part has succeeded", first_part);
-    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    freeze(&worker.0);
     work.into_iter().for_each(|(_, command)| site.clear(command, "hold"));
     site.ends("a/pay", pay, "failed lost");
     site.ends("b/load", load, "failed lost");
@@ -82,7 +92,7 @@ fn a_fan_out_is_done_when_its_lost_parts_succeed_late() {
     parts.into_iter().for_each(|part| site.set(part, "hold"));
     let due = site.run("sum");
     parts.into_iter().for_each(|part| site.wait_starts(part, 1));
-    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    freeze(&worker.0);
     parts.into_iter().for_each(|part| site.clear(part, "hold"));
     site.ends("sum", due, "failed");
     site.hears("ops", &["sum failure"]);
@@ -115,7 +125,7 @@ fn every_repair_builds_on_a_late_success() {
             eventually(result, || site.history(root).pop().filter(|it| it["result"] == result));
         }
     };
-    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    freeze(&worker.0);
     roots.iter().for_each(|root| site.clear(root, "hold"));
     wait_for("failed");
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
@@ -138,7 +148,7 @@ fn the_recovery_of_a_late_step_says_that_its_flow_is_stuck() {
     site.set("pay", "hold");
     site.run("list");
     site.wait_starts("pay", 1);
-    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    freeze(&worker.0);
     site.clear("pay", "hold");
     site.hears("ops", &["pay failure"]);
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();
@@ -162,7 +172,7 @@ fn a_resume_says_that_it_repeats_the_parts_that_succeeded_before_and_after_the_f
         eventually("the part succeeds", || (site.admin.get(&flow)["steps"][0]["parts"][part]["state"] == "succeeded").then_some(()));
     };
     succeeds(0);
-    kill_process(Pid::from_child(&worker.0), Signal::STOP).unwrap();
+    freeze(&worker.0);
     site.clear("sum.1", "hold");
     site.ends("sum", due, "failed");
     kill_process(Pid::from_child(&worker.0), Signal::CONT).unwrap();

@@ -67,6 +67,13 @@ impl History {
         }
     }
 
+    /// The oracle knows work by its due time, so it can't tell a manual run from a fire of the same millisecond.
+    fn note_manual_run(&mut self, due: i64) {
+        if due % 1_000 == 0 {
+            self.story.gaps.push(due..=due);
+        }
+    }
+
     fn act(&mut self) {
         let job = &self.jobs[self.random.below(self.jobs.len() as u64) as usize];
         let name = text(&job["name"]);
@@ -77,10 +84,14 @@ impl History {
         }
         let at = now_ms();
         match self.random.below(10) {
-            0 => _ = self.site.run(self.random.pick(&ROOTS)),
+            0 => {
+                let due = self.site.run(self.random.pick(&ROOTS));
+                self.note_manual_run(due);
+            }
             1 => {
                 let due = self.site.run_with(name, json!({}));
                 self.story.calls.push(Call { at, ask: Ask::RunAlone, job: Some(id(job)), times: due..=due });
+                self.note_manual_run(due);
             }
             2 => {
                 let folder = self.random.pick(&["a", "b"]);
