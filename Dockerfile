@@ -2,7 +2,7 @@
 #
 # It compiles the program as `cargo install` does. scripts/release makes its image from the last stage alone, with a faster program.
 
-FROM rust:1.95-bookworm AS manifests
+FROM rust:1.100-bookworm AS manifests
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
 COPY dev dev
@@ -12,7 +12,7 @@ RUN find src -type f ! -name Cargo.toml -delete && find src -type d -empty -dele
  && for crate in src src/*/; do touch "$crate/lib.rs"; done \
  && echo 'fn main() {}' | tee src/main.rs > src/build.rs
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 ARG LTO=off
 ARG OPT_LEVEL=s
 ENV CARGO_PROFILE_RELEASE_LTO=$LTO CARGO_PROFILE_RELEASE_OPT_LEVEL=$OPT_LEVEL

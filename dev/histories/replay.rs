@@ -117,7 +117,7 @@ fn about_job(ledger: &Ledger, job: JobId) -> String {
 
 /// Writes a value after its length.
 pub fn send(output: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_stdvec(value).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(value).map_err(io::Error::other)?;
     output.write_all(&(bytes.len() as u32).to_le_bytes())?;
     output.write_all(&bytes)
 }

@@ -223,7 +223,9 @@ impl Model for Requests {
                 let outcome = self.apply(&mut next, client);
                 let client = &mut next.clients[client];
                 client.outcome = client.outcome.or(Some(outcome));
-                client.answer = client.answer.or(Some(outcome).filter(|_| !is_answer_lost));
+                if !is_answer_lost {
+                    client.answer.get_or_insert(outcome);
+                }
             }
         }
         Some(next)

@@ -24,7 +24,7 @@ impl StateMachine for Recorder {
 
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send> {
         let history = self.history.clone();
-        Box::new(move || postcard::to_stdvec(&history).unwrap())
+        Box::new(move || postcard::to_vec(&history).unwrap())
     }
 
     fn restore(&mut self, index: u64, bytes: &[u8]) -> Result<(), String> {

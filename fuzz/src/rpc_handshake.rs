@@ -4,7 +4,7 @@ use chrono_flow_model::ClusterId;
 use chrono_flow_rpc::auth::handshake::{Hello, Name, Service};
 use chrono_flow_rpc::released::handshake::{accept, dial};
 use chrono_flow_rpc::services::wire::PROTOCOL_VERSION;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use uuid::Uuid;
 

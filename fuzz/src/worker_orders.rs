@@ -91,7 +91,7 @@ fn carry_out(runs: &mut Runs, now: Now, actions: Vec<Action>) {
     for action in actions {
         match action {
             Action::Journal(record) => {
-                let bytes = postcard::to_stdvec(&record).expect("a record is plain data");
+                let bytes = postcard::to_vec(&record).expect("a record is plain data");
                 assert!(bytes.len() <= 256 * 1024, "the journal can't take a record of {} bytes", bytes.len());
             }
             Action::Spawn { token, launch, .. } => {

@@ -296,7 +296,7 @@ impl Journal {
 fn append_frame(buffer: &mut Vec<u8>, record: &Record) -> Result<()> {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
-    *buffer = postcard::to_extend(record, std::mem::take(buffer)).context("can't encode a journal record")?;
+    postcard::to_extend(record, buffer).context("can't encode a journal record")?;
     let length = buffer.len() - start - FRAME_HEADER_BYTES;
     ensure!(length <= RECORD_BYTES_MAX, "a journal record of {length} bytes is longer than {RECORD_BYTES_MAX}");
     let checksum = crc32fast::hash(&buffer[start + FRAME_HEADER_BYTES..]);

@@ -183,7 +183,7 @@ impl Screen {
         let heading: Vec<&str> = heading.iter().copied().filter(|name| is_shown(name)).collect();
         let mut table = Table::new();
         // Separates columns by two blanks, so that other tools can parse them.
-        table.load_preset(comfy_table::presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+        table.load_style(comfy_table::presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         table.set_header(heading.iter().map(|name| name.trim_start_matches(['#', '@', '+'])));
         for row in rows {
             table.add_row(row.iter().map(|cell| visible(cell)));

@@ -150,8 +150,10 @@ pub enum EntryError {
 }
 
 pub fn encode_entry(commands: &[Command]) -> Vec<u8> {
+    let mut bytes = vec![ENTRY_VERSION];
     // postcard fails only for types without a length, or if the buffer is full. Commands have lengths, and a Vec grows.
-    postcard::to_extend(commands, vec![ENTRY_VERSION]).expect("commands are plain data")
+    postcard::to_extend(commands, &mut bytes).expect("commands are plain data");
+    bytes
 }
 
 pub fn decode_entry(bytes: &[u8]) -> Result<Vec<Command>, EntryError> {

@@ -87,7 +87,7 @@ impl PackedJob {
         static PARAMETERS: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"parameters\""));
         let mut bytes = Vec::with_capacity(size_of::<Head>() + head.name.len() + text.len());
         bytes.push(0);
-        let mut bytes = postcard::to_extend(head, bytes).expect("a head is plain data");
+        postcard::to_extend(head, &mut bytes).expect("a head is plain data");
         bytes.extend_from_slice(text.as_bytes());
         let has = |words: &Finder| words.find(text.as_bytes()).is_some();
         let is_marked = has(&MARK);
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!((job.head().id, job.head().name, job.head().overlap), (JobId(300), "Tidy", Overlap::Skip));
         assert_eq!((job.unpack().revision, job.unpack().spec.schedule.as_deref()), (77, Some("@every 1h")));
         assert_eq!((job.text().as_str(), job.name_and_revision()), (text, ("Tidy", 77)));
-        let bytes = postcard::to_stdvec(&job).unwrap();
+        let bytes = postcard::to_vec(&job).unwrap();
         assert_eq!(postcard::from_bytes::<PackedJob>(&bytes).unwrap(), job);
     }
 
@@ -270,8 +270,8 @@ mod tests {
     fn the_flags_of_a_job_follow_its_fields_and_are_not_stored() {
         let flags = |fields: &str| {
             let job = packed(&format!(r#"{{"command":"c","name":"n"{fields}}}"#));
-            let stored = postcard::to_stdvec(&job).unwrap();
-            assert!(stored[1..].starts_with(&postcard::to_stdvec(&job.head()).unwrap()) && stored.len() == 1 + job.bytes());
+            let stored = postcard::to_vec(&job).unwrap();
+            assert!(stored[1..].starts_with(&postcard::to_vec(&job.head()).unwrap()) && stored.len() == 1 + job.bytes());
             assert_eq!(postcard::from_bytes::<PackedJob>(&stored).unwrap(), job);
             [job.is_strict(), job.dies_with_lease(), job.level() > 1, job.may_have_ties(), job.may_have_parameters()].map(u8::from)
         };
@@ -286,7 +286,7 @@ mod tests {
     fn bytes_without_a_valid_job_are_refused() {
         let job = packed(r#"{"command":"c","name":"n","schedule":"@daily"}"#);
         for end in 0..12 {
-            let bytes = postcard::to_stdvec(serde_bytes::Bytes::new(&job.stored()[..end])).unwrap();
+            let bytes = postcard::to_vec(serde_bytes::Bytes::new(&job.stored()[..end])).unwrap();
             assert!(postcard::from_bytes::<PackedJob>(&bytes).is_err(), "cut at {end}");
         }
     }

@@ -212,7 +212,7 @@ impl Ledger {
 }
 
 fn append(bytes: &mut Vec<u8>, part: &impl Serialize) {
-    *bytes = postcard::to_extend(part, std::mem::take(bytes)).expect("the image is plain data");
+    postcard::to_extend(part, bytes).expect("the image is plain data");
 }
 
 fn image_of_level_1(ledger: &Ledger) -> Image {

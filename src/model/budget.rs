@@ -47,7 +47,7 @@ impl Budget {
     }
 
     fn take_step(&self) -> bool {
-        let has_step = self.steps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
+        let has_step = self.steps_left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
         has_step && !self.is_ended.load(Ordering::Relaxed)
     }
 }

@@ -83,7 +83,7 @@ mod tests {
         for (value, json) in [(EnvValue::from("a"), r#""a""#), (EnvValue::Secret("db".into()), r#"{"secret":"db"}"#)] {
             assert_eq!(serde_json::to_string(&value).unwrap(), json);
             assert_eq!(serde_json::from_str::<EnvValue>(json).unwrap(), value);
-            assert_eq!(postcard::from_bytes::<EnvValue>(&postcard::to_stdvec(&value).unwrap()).unwrap(), value);
+            assert_eq!(postcard::from_bytes::<EnvValue>(&postcard::to_vec(&value).unwrap()).unwrap(), value);
         }
     }
 }

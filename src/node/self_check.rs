@@ -78,7 +78,7 @@ impl SelfCheck {
         let mut readable = Vec::new();
         let period = if self.files.is_worker { WORKER_LOOKS_EVERY } else { SERVER_LOOKS_EVERY };
         let give_back_at = GIVE_BACK_EVERY.as_secs() / period.as_secs();
-        for round in 1_u64.. {
+        for round in 1..=u64::MAX {
             // Runs separately, so that a disk that hangs delays nothing else.
             let looking = self.clone();
             let look = move || {

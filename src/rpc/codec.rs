@@ -60,9 +60,9 @@ impl<Item: for<'de> Deserialize<'de>, SinkItem> tokio_serde::Deserializer<Item> 
 impl<Item, SinkItem: Serialize> tokio_serde::Serializer<SinkItem> for Postcard<Item, SinkItem> {
     type Error = io::Error;
     fn serialize(self: Pin<&mut Self>, item: &SinkItem) -> io::Result<Bytes> {
-        postcard::to_extend(item, Vec::with_capacity(BUFFER_BYTES / 4))
-            .map(Bytes::from)
-            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        let mut frame = Vec::with_capacity(BUFFER_BYTES / 4);
+        postcard::to_extend(item, &mut frame).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        Ok(Bytes::from(frame))
     }
 }
 

@@ -106,7 +106,7 @@ pub(super) fn note_unreadable(job: JobId, why: &str) {
 
 /// Encodes the parts of a page. An error is permanent, and affects only this page.
 pub(super) fn encode_page(page: &OutputRecord) -> std::result::Result<Vec<u8>, String> {
-    let parts = postcard::to_stdvec(&page.parts).map_err(|error| error.to_string())?;
+    let parts = postcard::to_vec(&page.parts).map_err(|error| error.to_string())?;
     if parts.len() > PAGE_BYTES_MAX {
         return Err(format!("a page of {} bytes; at most {PAGE_BYTES_MAX} can be written", parts.len()));
     }

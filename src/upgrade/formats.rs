@@ -233,5 +233,5 @@ pub struct Ended {
 
 /// Reads a value that fills `bytes` completely.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
-    postcard::take_from_bytes(bytes).ok().filter(|(_, rest)| rest.is_empty()).map(|(value, _)| value)
+    postcard::from_bytes_exact(bytes).ok()
 }

@@ -33,10 +33,10 @@ fn usage_values_and_images_are_an_optional_end_of_the_frame() {
         other => panic!("{other:?}"),
     };
     let without_values = Report { values: Vec::new(), images: Vec::new(), ..report.clone() };
-    assert_eq!(read_today(&postcard::to_stdvec(&call((&released, &report.usage))).unwrap()), without_values);
-    assert_eq!(read_today(&postcard::to_stdvec(&call(&released)).unwrap()), Report { usage: Vec::new(), ..without_values });
+    assert_eq!(read_today(&postcard::to_vec(&call((&released, &report.usage))).unwrap()), without_values);
+    assert_eq!(read_today(&postcard::to_vec(&call(&released)).unwrap()), Report { usage: Vec::new(), ..without_values });
 
-    let frame = postcard::to_stdvec(&call(ControllerRequest::Report { report: report.clone() })).unwrap();
+    let frame = postcard::to_vec(&call(ControllerRequest::Report { report: report.clone() })).unwrap();
     assert_eq!(read_today(&frame), report);
     assert_eq!(read::<Released>(&frame), released);
     assert_eq!(read::<(Released, Vec<_>, Vec<_>)>(&frame), (released, report.usage, report.values), "as release 3 reads it");

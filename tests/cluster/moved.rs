@@ -83,7 +83,7 @@ fn add_history(data_dir: &Path, jobs: i64) -> Vec<String> {
     for n in 0..runs {
         let parts = vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: format!("{n:>99}\n").into() }];
         run.execute(params![id(n).0.as_bytes(), 2 + n % jobs, at(n)]).unwrap();
-        output.execute(params![id(n).0.as_bytes(), postcard::to_stdvec(&parts).unwrap()]).unwrap();
+        output.execute(params![id(n).0.as_bytes(), postcard::to_vec(&parts).unwrap()]).unwrap();
     }
     sqlite.execute_batch("COMMIT").unwrap();
     (0..10).map(|tenth| id(tenth * jobs).to_string()).collect()

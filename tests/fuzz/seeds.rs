@@ -56,7 +56,7 @@ pub fn of(target: &str) -> Seeds {
 }
 
 fn binary(what: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(what).unwrap()
+    postcard::to_vec(what).unwrap()
 }
 
 fn behind(kind: u8, bytes: &[u8]) -> Vec<u8> {

@@ -23,7 +23,8 @@ fn start(prefix: &str, is_open: bool) -> TestServer {
 /// The names and values of all attributes.
 fn attributes(page: &str) -> Vec<(&str, String)> {
     let parts: Vec<&str> = page.split('"').collect();
-    parts.chunks_exact(2).map(|pair| (pair[0].trim_end_matches('=').rsplit(' ').next().unwrap(), pair[1].replace("&amp;", "&"))).collect()
+    let (pairs, _) = parts.as_chunks();
+    pairs.iter().map(|[before, value]| (before.trim_end_matches('=').rsplit(' ').next().unwrap(), value.replace("&amp;", "&"))).collect()
 }
 
 /// The addresses in a page. Any attribute that begins with a slash counts, unless it is the value of a field.

@@ -136,7 +136,7 @@ async fn a_peer_that_says_nothing_or_stops_half_way_is_given_up_in_time() {
 
 /// Sends the caller's proof, and then `bytes` in place of the hello.
 async fn after_the_proof(bytes: &[u8]) -> Accepted {
-    use hmac::{Hmac, Mac};
+    use hmac::{Hmac, KeyInit, Mac};
     let (mut one, mut other) = duplex(8 * 1024);
     let dialling = async {
         let ours = greeting(PROTOCOL_VERSION);
@@ -160,7 +160,7 @@ async fn after_the_proof(bytes: &[u8]) -> Accepted {
 
 #[tokio::test]
 async fn a_hello_that_is_too_long_or_malformed_is_refused() {
-    let sound = postcard::to_stdvec(&hello(None)).unwrap();
+    let sound = postcard::to_vec(&hello(None)).unwrap();
     let framed = |length: usize, body: &[u8]| [&(length as u16).to_le_bytes(), body].concat();
     assert!(after_the_proof(&framed(sound.len(), &sound)).await.is_ok(), "the test speaks the protocol");
     fails(after_the_proof(&framed(HELLO_BYTES_MAX + 1, &[])).await, "longer than 1024 bytes");

@@ -12,7 +12,7 @@ type Released = (ClusterId, u64, WorkerId, SessionId, UnixMs, u32, u32, u32, boo
 type Frame<T> = (u32, Context, u64, u32, T);
 
 fn frame<T: serde::Serialize>(heartbeat: T) -> Vec<u8> {
-    postcard::to_stdvec::<Frame<T>>(&(0, tarpc::context::current(), 9, 1, heartbeat)).unwrap()
+    postcard::to_vec::<Frame<T>>(&(0, tarpc::context::current(), 9, 1, heartbeat)).unwrap()
 }
 
 #[test]
@@ -33,12 +33,12 @@ fn the_version_is_an_optional_end_of_the_frame() {
 #[test]
 fn the_layout_is_an_optional_end_of_a_grant() {
     let released = (1_u64, 2_u64, UnixMs(3), 4_u64, 5_u64, 6_u64);
-    let bytes = postcard::to_stdvec(&released).unwrap();
+    let bytes = postcard::to_vec(&released).unwrap();
     let old: Grant = postcard::from_bytes(&bytes).unwrap();
     assert_eq!((old.recorded_up_to, &old.layout), (6, &None));
 
     let new = Grant { layout: Some(Layout { controllers: vec!["a:1".into()], level: 4 }), ..old };
     let longer = [&bytes[..], b"\x01\x01\x03a:1\x04"].concat();
-    assert_eq!(postcard::to_stdvec(&new).unwrap(), longer);
+    assert_eq!(postcard::to_vec(&new).unwrap(), longer);
     assert_eq!(postcard::from_bytes::<Grant>(&longer).unwrap(), new);
 }

@@ -159,7 +159,7 @@ fn framed(body: &[u8]) -> Vec<u8> {
 
 /// The beginning of a call in tarpc's format: kind, deadline in seconds and nanoseconds, trace and number; then the message.
 fn call(deadline_s: u64, words: &[u8]) -> Vec<u8> {
-    let head = postcard::to_stdvec(&(0u8, deadline_s, 0u32, [0u8; 16], 0u64, 1u8, 7u64)).unwrap();
+    let head = postcard::to_vec(&(0u8, deadline_s, 0u32, [0u8; 16], 0u64, 1u8, 7u64)).unwrap();
     framed(&[&head, words].concat())
 }
 

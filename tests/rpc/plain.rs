@@ -4,7 +4,7 @@ use chrono_flow_rpc::auth::handshake::{HandshakeError, Service};
 use chrono_flow_rpc::released::handshake::accept;
 use chrono_flow_rpc::services::wire::PROTOCOL_VERSION;
 use chrono_flow_rpc::tcp::dial::TcpDial;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

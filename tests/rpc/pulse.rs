@@ -14,9 +14,9 @@ fn the_time_zone_data_is_an_optional_end_of_the_frame() {
         Ok(PeerResponse::Pulse(pulse)) => pulse,
         other => panic!("{other:?}"),
     };
-    assert_eq!(read(&postcard::to_stdvec(&released).unwrap()), Pulse { zone_data: None, version: None, ..pulse });
+    assert_eq!(read(&postcard::to_vec(&released).unwrap()), Pulse { zone_data: None, version: None, ..pulse });
 
-    let frame = postcard::to_stdvec(&(9u64, Ok::<_, ()>(PeerResponse::Pulse(pulse)))).unwrap();
+    let frame = postcard::to_vec(&(9u64, Ok::<_, ()>(PeerResponse::Pulse(pulse)))).unwrap();
     assert!(pulse.zone_data.is_some() && read(&frame) == pulse);
     assert_eq!(postcard::from_bytes(&frame), Ok(released));
 }

@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme, crypto};
+use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::process::{Process, SECRET};
 use crate::proxy::Proxy;
@@ -238,7 +238,7 @@ async fn a_worker_sends_its_invitation_only_to_the_cluster_that_created_it() {
 
 /// A caller with this certificate that trusts every server.
 fn caller(certified: Certified) -> TlsConnector {
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = chrono_flow_platform::tls::provider();
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap().dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(Anybody)).with_client_cert_resolver(Shown::fixed(certified).unwrap());
     TlsConnector::from(Arc::new(config))

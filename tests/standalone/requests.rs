@@ -218,7 +218,7 @@ fn a_certificate_is_accepted_only_from_a_trusted_ca() {
     let key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let trusted = place.path("trusted.pem");
     std::fs::write(&trusted, key.cert.pem()).unwrap();
-    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let provider = chrono_flow_platform::tls::provider();
     let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let private = rustls_pki_types::PrivateKeyDer::try_from(key.signing_key.serialize_der()).unwrap();
     let config = Arc::new(config.with_single_cert(vec![key.cert.der().clone()], private).unwrap());

@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream, crypto};
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use crate::server::{Place, Server, eventually};
@@ -92,7 +92,7 @@ fn http_2_is_supported_and_silent_clients_do_not_block_others() {
     let port = port(&server);
     let mut roots = RootCertStore::empty();
     roots.add(issuer.der().clone()).unwrap();
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = chrono_flow_platform::tls::provider();
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let mut config = config.with_root_certificates(roots).with_no_client_auth();
     let mut speaks = |offers: &[&[u8]]| {

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::mem::{MaybeUninit, take};
+use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rustix::net::{
@@ -29,7 +29,7 @@ const KEPT_BYTES: usize = 2 * CHUNK_BYTES;
 pub(super) fn append(out: &mut Vec<u8>, message: &impl Serialize) -> io::Result<()> {
     let start = out.len();
     out.extend_from_slice(&[0; LENGTH_BYTES]);
-    *out = postcard::to_extend(message, take(out)).map_err(io::Error::other)?;
+    postcard::to_extend(message, out).map_err(io::Error::other)?;
     let length = out.len() - start - LENGTH_BYTES;
     if length > FRAME_BYTES_MAX {
         out.truncate(start);

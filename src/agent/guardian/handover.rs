@@ -84,7 +84,7 @@ mod tests {
 
     #[track_caller]
     fn frozen(message: impl Serialize, bytes: &str) {
-        let found = hex::encode(postcard::to_stdvec(&message).unwrap());
+        let found = hex::encode(postcard::to_vec(&message).unwrap());
         assert_eq!(found, bytes.replace("RUN", &format!("10{:032x}", 5)).replace(' ', ""));
     }
 

@@ -96,7 +96,7 @@ impl Writer {
     }
 
     pub(super) fn part(&mut self, part: &Part) -> Vec<u8> {
-        self.0.frame(&postcard::to_stdvec(part).expect("all lengths are known"))
+        self.0.frame(&postcard::to_vec(part).expect("all lengths are known"))
     }
 }
 
@@ -124,7 +124,7 @@ impl<R: Read> Reader<R> {
     #[allow(clippy::should_implement_trait, reason = "it can fail")]
     pub fn next(&mut self) -> Result<Option<Batch>, BackupError> {
         let mut content = self.frames.next()?;
-        if postcard::to_stdvec(&LIMITS_OF_TEAMS).is_ok_and(|mark| mark == content) {
+        if postcard::to_vec(&LIMITS_OF_TEAMS).is_ok_and(|mark| mark == content) {
             content = self.frames.next()?;
         }
         match postcard::take_from_bytes(&content) {

@@ -113,7 +113,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.membership.check(changes).map_err(RequestError::Invalid)?;
         let mut change = ConfChangeV2::default();
         change.set_changes(changes.iter().map(single_change).collect::<Vec<_>>().into());
-        change.context = postcard::to_stdvec(changes).expect("names and numbers always encode").into();
+        change.context = postcard::to_vec(changes).expect("names and numbers always encode").into();
         self.raw.propose_conf_change(Vec::new(), change).map_err(|_| RequestError::Busy)?;
         Ok((self.raw.raft.raft_log.last_index(), self.raw.raft.term))
     }

@@ -96,7 +96,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         let unbound = self.membership.records().iter().filter(|(id, record)| record.store.is_none() && !self.bound.1.contains(id));
         let heard: Vec<_> = unbound.filter_map(|(id, _)| Some((*id, *self.stores.get(id)?))).collect();
         for (id, store) in heard {
-            let data = postcard::to_stdvec(&(id, store)).expect("a number and a UUID always encode");
+            let data = postcard::to_vec(&(id, store)).expect("a number and a UUID always encode");
             if self.append(vec![normal_entry(TAG_BIND, data)]).is_some() {
                 self.bound.1.insert(id);
             }

@@ -285,7 +285,7 @@ fn get(table: &impl ReadableTable<&'static str, &'static [u8]>, key: &str, path:
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain records of integers, strings and maps always encode")
+    postcard::to_vec(value).expect("plain records of integers, strings and maps always encode")
 }
 
 fn encode_entry(entry: &Entry, record: &mut Vec<u8>) {

@@ -62,7 +62,7 @@ impl Image {
     /// Creates a snapshot from its parts.
     pub fn encode(cluster: ClusterId, mark: Mark, membership: &Membership, body: impl Into<Vec<u8>>) -> Vec<u8> {
         let mut body = body.into();
-        let header = postcard::to_stdvec(membership).expect("a membership is maps and integers, which postcard always writes");
+        let header = postcard::to_vec(membership).expect("a membership is maps and integers, which postcard always writes");
         let mut bytes = Vec::with_capacity(FIXED_BYTES + header.len());
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&VERSION.to_le_bytes());

@@ -51,7 +51,8 @@ impl EngineState {
 
     pub(super) async fn calls_in_cluster(&self, names: &[String]) -> Counts {
         let mut all = self.own_calls(names);
-        let Ok(question) = postcard::to_extend(names, QUESTION.to_vec()) else { return all };
+        let mut question = QUESTION.to_vec();
+        postcard::to_extend(names, &mut question).expect("names are plain data");
         let status = self.shared.status();
         let peers = status.members.iter().map(|member| member.id).filter(|id| self.pulses.of(*id, self.clock.boot_ms()).is_some());
         let asked = Vec::from_iter(peers.map(|id| tokio::time::timeout(PEER_TIMEOUT, self.peers.propose(id, question.clone()))));

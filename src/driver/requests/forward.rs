@@ -180,7 +180,7 @@ impl EngineHandle {
             return Err(self.not_leader());
         }
         let applied = self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?;
-        let replies = postcard::to_stdvec(&applied.replies).map_err(|error| Refusal::Failed(error.to_string()))?;
+        let replies = postcard::to_vec(&applied.replies).map_err(|error| Refusal::Failed(error.to_string()))?;
         Ok(Proposed { index: applied.index, term: applied.term, replies: replies.into() })
     }
 

@@ -188,7 +188,7 @@ pub fn weight(command: &Command) -> usize {
         Command::Flow(FlowCommand::Values(runs)) => {
             runs.iter().flat_map(|(.., values)| values).map(|(name, text)| name.len() + text.len()).sum()
         }
-        Command::Calendar(CalendarCommand::Write { calendar, .. }) => postcard::to_stdvec(calendar).map_or(0, |bytes| 100 + bytes.len()),
+        Command::Calendar(CalendarCommand::Write { calendar, .. }) => postcard::to_vec(calendar).map_or(0, |bytes| 100 + bytes.len()),
         Command::Occurrence(OccurrenceCommand::Lost { work, .. }) => 100 + 1_000 * work.len(),
         Command::Occurrence(OccurrenceCommand::RecallTimers { timers, .. }) => 100 + 1_000 * timers.len(),
         Command::Occurrence(OccurrenceCommand::Gaps { gaps, .. }) => 100 + 300 * gaps.len(),

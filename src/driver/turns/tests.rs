@@ -143,7 +143,7 @@ fn a_large_fleet_gathers_only_the_ends_that_hold_up_nothing() {
         commands.iter().for_each(|command| turns.request(Request { commands: vec![command.clone()], answer: oneshot::channel().0 }));
         loop {
             match turns.turn(after(ms)).entry {
-                Some(entry) => break Some(ms).filter(|_| decode_entry(&entry).unwrap() == commands),
+                Some(entry) => break (decode_entry(&entry).unwrap() == commands).then_some(ms),
                 None => {
                     // The loop reads the clock again after a turn, and the pause can be over by then.
                     assert_eq!(turns.wake_in_ms(after(100)), 1);

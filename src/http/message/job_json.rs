@@ -94,7 +94,7 @@ fn problems(object: &Map<String, Value>, current: Option<&Job>, reading: Reading
 fn time_zone(spec: &JobSpec, is_given: bool, anchor: UnixMs, default: &str) -> Result<Box<str>, Problem> {
     // Without a schedule, any expression can check the time zone.
     let expression = spec.schedule.as_deref().unwrap_or("@daily");
-    let zone = schedule::zone_of(expression, Some(&*spec.time_zone).filter(|_| is_given), default);
+    let zone = schedule::zone_of(expression, is_given.then_some(&*spec.time_zone), default);
     Ok(Schedule::parse(expression, zone, schedule::seed(&spec.name), anchor)?.zone_name().into())
 }
 

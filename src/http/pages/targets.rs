@@ -66,7 +66,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &S
         news: shown.news.as_ref().map(|(is_good, text)| (*is_good, &**text)),
         has_key: shown.has_key,
         warnings: &shown.warnings,
-        owner: Some(&context.caller.rights).filter(|_| !context.caller.may_do_all()),
+        owner: (!context.caller.may_do_all()).then_some(&context.caller.rights),
     };
     let visit = Visit::of(context, &request.headers);
     visit.answer(status, "targets", "Notifications", &ui::targets(&page, &visit.clock))

@@ -175,7 +175,7 @@ mod tests {
             assert_eq!(chunks.get(place), plain.get(&place).map(Vec::as_slice));
             assert_eq!(chunks.len_up_to(place), plain.range(..=place).count() as u64);
             assert_eq!((chunks.len(), chunks.first()), (plain.len() as u64, plain.keys().next().copied()));
-            assert_eq!(postcard::from_bytes::<Chunks>(&postcard::to_stdvec(&chunks).unwrap()).unwrap(), chunks);
+            assert_eq!(postcard::from_bytes::<Chunks>(&postcard::to_vec(&chunks).unwrap()).unwrap(), chunks);
         }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) enum Trace {
 
 impl Trace {
     pub fn of_timer(job: JobId, parameters: &Values) -> Trace {
-        Trace::Timer(digest(job, &postcard::to_stdvec(parameters).expect("parameters are plain data")))
+        Trace::Timer(digest(job, &postcard::to_vec(parameters).expect("parameters are plain data")))
     }
 }
 

@@ -68,7 +68,7 @@ impl Queue {
     }
 
     pub fn insert(&mut self, timer: &Timer) {
-        let body = postcard::to_stdvec(&(timer.trigger, &timer.key, &timer.owner, &timer.parameters)).expect("a timer is plain data");
+        let body = postcard::to_vec(&(timer.trigger, &timer.key, &timer.owner, &timer.parameters)).expect("a timer is plain data");
         self.waiting.put(place_of(timer), Some(&body));
         if timer.trigger == Trigger::Timer {
             self.by_key.insert(key_hash(&timer.key) | place_of(timer).0, ());

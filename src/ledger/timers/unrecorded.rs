@@ -68,7 +68,7 @@ impl UnrecordedTimers {
         }
         let Some(encoded) = self.entries.get_mut(&index).map(Arc::make_mut) else { return };
         let before = encoded.len();
-        *encoded = postcard::to_extend(&news, std::mem::take(encoded)).expect("a timer is plain data");
+        postcard::to_extend(&news, encoded).expect("a timer is plain data");
         self.bytes = self.bytes.saturating_add(encoded.len() - before);
     }
 

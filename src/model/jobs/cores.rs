@@ -55,7 +55,7 @@ mod tests {
         for (json, thousandths) in [("2", 2_000), ("0.5", 500), ("0.333", 333), ("1.001", 1_001)] {
             let cores: Cores = serde_json::from_str(json).unwrap();
             assert_eq!((cores.thousandths, serde_json::to_string(&cores).unwrap().as_str()), (thousandths, json));
-            assert_eq!(postcard::from_bytes::<Cores>(&postcard::to_stdvec(&cores).unwrap()).unwrap(), cores);
+            assert_eq!(postcard::from_bytes::<Cores>(&postcard::to_vec(&cores).unwrap()).unwrap(), cores);
         }
         assert!(serde_json::from_str::<Cores>("0").is_err() && serde_json::from_str::<Cores>("-1").is_err());
     }

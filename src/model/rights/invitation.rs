@@ -181,7 +181,7 @@ impl Directions {
     /// The long form of an invitation.
     pub fn added_to(&self, short: &str) -> String {
         // postcard fails only for types without a length.
-        let checked = format!("{short}_{}", URL_SAFE_NO_PAD.encode(postcard::to_stdvec(self).unwrap_or_default()));
+        let checked = format!("{short}_{}", URL_SAFE_NO_PAD.encode(postcard::to_vec(self).unwrap_or_default()));
         format!("{checked}{}", check(&checked))
     }
 

@@ -63,7 +63,7 @@ use zone::Zone;
 
 /// The time zone for an expression: `given`, or none if the expression names one itself, or otherwise the default.
 pub fn zone_of<'a>(expression: &str, given: Option<&'a str>, default: &'a str) -> Option<&'a str> {
-    given.or(Some(default).filter(|_| !names_zone(expression)))
+    if given.is_some() || names_zone(expression) { given } else { Some(default) }
 }
 
 /// The clock in the time zone of a job.

@@ -310,7 +310,8 @@ impl Kept {
     }
 
     fn write(&self, path: &Path) -> io::Result<()> {
-        let bytes = postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?;
+        let mut bytes = MAGIC.to_vec();
+        postcard::to_extend(self, &mut bytes).map_err(io::Error::other)?;
         let mut file = privacy::open_file(path)?;
         file.set_len(0)?;
         file.write_all(&bytes)?;

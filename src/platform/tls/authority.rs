@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use p256::ecdsa::{Signature, signature::Signer};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -66,7 +66,7 @@ impl Authority {
         // One in 2^32 candidates is not a valid key of this curve. Then the next one is used.
         let candidate = |number: u8| p256::ecdsa::SigningKey::from_slice(&derive(secret, &[b"api ca v1 ".as_slice(), &[number]].concat()));
         let key = (0..=u8::MAX).find_map(|number| candidate(number).ok()).expect("no hash function fails 256 times in a row");
-        let public = key.verifying_key().to_encoded_point(false).as_bytes().to_vec();
+        let public = key.verifying_key().to_sec1_point(false).as_bytes().to_vec();
         Authority::new("Chrono-Flow API", Key::Api { key, public })
     }
 

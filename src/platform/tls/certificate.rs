@@ -58,7 +58,7 @@ struct Pair {
 pub struct Shown(RwLock<Option<Arc<CertifiedKey>>>);
 
 fn end_of(certificate: &x509_cert::Certificate) -> UnixMs {
-    UnixMs(i64::try_from(certificate.tbs_certificate.validity.not_after.to_unix_duration().as_millis()).unwrap_or(i64::MAX))
+    UnixMs(i64::try_from(certificate.tbs_certificate().validity().not_after.to_unix_duration().as_millis()).unwrap_or(i64::MAX))
 }
 
 /// The first end among the authorities above a certificate: those in its own file, and their issuer in the file `authorities`.
@@ -68,9 +68,9 @@ pub fn authority_ends_at(certificate: &Path, authorities: &Path) -> Option<UnixM
         Vec::from_iter(CertificateDer::pem_slice_iter(&pem).flatten().filter_map(|der| x509_cert::Certificate::from_der(&der).ok()))
     };
     let chain = read(certificate);
-    let issuer = &chain.last()?.tbs_certificate.issuer;
+    let issuer = chain.last()?.tbs_certificate().issuer();
     // The file may have an authority twice, before and after its renewal.
-    let root = read(authorities).iter().filter(|root| root.tbs_certificate.subject == *issuer).map(end_of).max();
+    let root = read(authorities).iter().filter(|root| root.tbs_certificate().subject() == issuer).map(end_of).max();
     chain[1..].iter().map(end_of).chain(root).min()
 }
 

@@ -24,16 +24,16 @@ pub(super) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
 }
 
 pub(super) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
-    Ok(certificate.tbs_certificate.subject_public_key_info.to_der().map_err(|_| CertificateError::BadEncoding)?.into())
+    Ok(certificate.tbs_certificate().subject_public_key_info().to_der().map_err(|_| CertificateError::BadEncoding)?.into())
 }
 
 pub(super) fn extension<'a, T: Decode<'a> + AssociatedOid>(certificate: &'a Certificate) -> Option<T> {
-    certificate.tbs_certificate.get().ok()?.map(|(_, extension)| extension)
+    certificate.tbs_certificate().get_extension().ok()?.map(|(_, extension)| extension)
 }
 
 /// Whether a certificate lacks an extension, or the extension allows something.
 fn allows<'a, T: Decode<'a> + AssociatedOid>(certificate: &'a Certificate, check: impl FnOnce(T) -> bool) -> bool {
-    certificate.tbs_certificate.get().is_ok_and(|found| found.is_none_or(|(_, extension)| check(extension)))
+    certificate.tbs_certificate().get_extension().is_ok_and(|found| found.is_none_or(|(_, extension)| check(extension)))
 }
 
 pub(super) fn may_sign(certificate: &Certificate) -> bool {
@@ -49,7 +49,7 @@ pub(super) fn is_for_servers(certificate: &Certificate) -> bool {
 }
 
 pub(super) fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<(), CertificateError> {
-    let validity = &certificate.tbs_certificate.validity;
+    let validity = certificate.tbs_certificate().validity();
     match now.as_secs() {
         now if now < validity.not_before.to_unix_duration().as_secs() => Err(CertificateError::NotValidYet),
         now if now > validity.not_after.to_unix_duration().as_secs() => Err(CertificateError::Expired),
@@ -58,19 +58,19 @@ pub(super) fn check_dates(certificate: &Certificate, now: UnixTime) -> Result<()
 }
 
 pub(super) fn has_name_limits(certificate: &Certificate) -> bool {
-    !matches!(certificate.tbs_certificate.get::<NameConstraints>(), Ok(None))
+    !matches!(certificate.tbs_certificate().get_extension::<NameConstraints>(), Ok(None))
 }
 
 /// Whether a certificate says that it is an authority, and has no critical extension that nothing here checks.
 pub(super) fn is_marked_as_authority(certificate: &Certificate) -> bool {
     let checked = [BasicConstraints::OID, KeyUsage::OID, ExtendedKeyUsage::OID, SubjectAltName::OID];
-    let mut extensions = certificate.tbs_certificate.extensions.iter().flatten();
-    matches!(certificate.tbs_certificate.get(), Ok(Some((_, BasicConstraints { ca: true, .. }))))
+    let mut extensions = certificate.tbs_certificate().extensions().into_iter().flatten();
+    matches!(certificate.tbs_certificate().get_extension(), Ok(Some((_, BasicConstraints { ca: true, .. }))))
         && extensions.all(|extension| !extension.critical || checked.contains(&extension.extn_id))
 }
 
 pub(super) fn alternative_names(certificate: &Certificate) -> Result<Vec<String>, Error> {
-    let names = certificate.tbs_certificate.get::<SubjectAltName>().map_err(|_| CertificateError::BadEncoding)?;
+    let names = certificate.tbs_certificate().get_extension::<SubjectAltName>().map_err(|_| CertificateError::BadEncoding)?;
     let text = |name: GeneralName| match name {
         GeneralName::DnsName(name) => Some(name.to_string()),
         GeneralName::IpAddress(ip) => {
@@ -83,8 +83,8 @@ pub(super) fn alternative_names(certificate: &Certificate) -> Result<Vec<String>
 }
 
 pub(super) fn common_name(certificate: &Certificate) -> Option<String> {
-    let mut parts = certificate.tbs_certificate.subject.0.iter().flat_map(|part| part.0.iter());
-    String::from_utf8(parts.rfind(|part| part.oid == COMMON_NAME)?.value.value().to_vec()).ok()
+    let name = certificate.tbs_certificate().subject().iter().filter(|part| part.oid == COMMON_NAME).last()?;
+    String::from_utf8(name.value.value().to_vec()).ok()
 }
 
 /// Whether a name in a subject is for a host. `*.` stands for exactly one label of a name.

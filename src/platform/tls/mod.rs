@@ -19,6 +19,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use trust::{Check, Trust};
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but the other provider is a large build of C")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -69,7 +69,7 @@ pub(super) fn looks_self_signed(server: &Certificate) -> bool {
 }
 
 fn is_self_issued(certificate: &Certificate) -> bool {
-    certificate.tbs_certificate.issuer == certificate.tbs_certificate.subject
+    certificate.tbs_certificate().issuer() == certificate.tbs_certificate().subject()
 }
 
 /// Version 1 has no extensions, so a root of that version is an authority without saying so.
@@ -77,12 +77,12 @@ fn is_authority(certificate: &Certificate) -> bool {
     let says_so = extension::<BasicConstraints>(certificate).is_some()
         || extension::<KeyUsage>(certificate).is_some()
         || netscape_type(certificate).is_some_and(|bits| bits & NETSCAPE_AUTHORITY != 0);
-    may_sign(certificate) && (says_so || certificate.tbs_certificate.version == Version::V1 && is_self_issued(certificate))
+    may_sign(certificate) && (says_so || certificate.tbs_certificate().version() == Version::V1 && is_self_issued(certificate))
 }
 
 /// The value is a bit string: its tag, its length and the number of unused bits come first.
 fn netscape_type(certificate: &Certificate) -> Option<u8> {
-    let found = certificate.tbs_certificate.extensions.iter().flatten().find(|extension| extension.extn_id == NETSCAPE_TYPE)?;
+    let found = certificate.tbs_certificate().extensions().into_iter().flatten().find(|extension| extension.extn_id == NETSCAPE_TYPE)?;
     Some(found.extn_value.as_bytes().get(3).copied().unwrap_or(0))
 }
 
@@ -100,16 +100,17 @@ fn has_known_extensions(certificate: &Certificate) -> bool {
         id::ID_CE_INHIBIT_ANY_POLICY,
         id::ID_CE_CRL_DISTRIBUTION_POINTS,
     ];
-    certificate.tbs_certificate.extensions.iter().flatten().all(|extension| !extension.critical || known.contains(&extension.extn_id))
+    let mut extensions = certificate.tbs_certificate().extensions().into_iter().flatten();
+    extensions.all(|extension| !extension.critical || known.contains(&extension.extn_id))
 }
 
 fn names_key_of(certificate: &Certificate, issuer: &Certificate) -> bool {
     let Some(named) = extension::<AuthorityKeyIdentifier>(certificate) else { return true };
     let is_same_key = named.key_identifier.zip(extension::<SubjectKeyIdentifier>(issuer)).is_none_or(|(named, own)| named == own.0);
-    let fields = &issuer.tbs_certificate;
-    let is_other_name = |name: &GeneralName| matches!(name, GeneralName::DirectoryName(name) if *name != fields.issuer);
+    let fields = issuer.tbs_certificate();
+    let is_other_name = |name: &GeneralName| matches!(name, GeneralName::DirectoryName(name) if name != fields.issuer());
     is_same_key
-        && named.authority_cert_serial_number.is_none_or(|serial| serial.as_bytes() == fields.serial_number.as_bytes())
+        && named.authority_cert_serial_number.is_none_or(|serial| serial.as_bytes() == fields.serial_number().as_bytes())
         && !named.authority_cert_issuer.iter().flatten().any(is_other_name)
 }
 
@@ -119,7 +120,7 @@ fn allows_subject(authority: &Certificate, server: &Certificate) -> bool {
     let Some(limits) = extension::<NameConstraints>(authority) else { return true };
     let has_dns_name = extension::<SubjectAltName>(server).is_some_and(|all| all.0.iter().any(|it| matches!(it, GeneralName::DnsName(_))));
     let host = common_name(server).filter(|name| !has_dns_name && name.contains('.') && !name.contains(' '));
-    let mut parts = server.tbs_certificate.subject.0.iter().flat_map(|part| part.0.iter());
+    let mut parts = server.tbs_certificate().subject().iter();
     let email = parts.find(|part| part.oid == EMAIL_ADDRESS).map(|part| String::from_utf8_lossy(part.value.value()).into_owned());
     [(host, '.'), (email, '@')].into_iter().all(|(name, separator)| {
         let Some(name) = name.map(|name| name.to_ascii_lowercase()) else { return true };

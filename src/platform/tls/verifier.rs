@@ -14,7 +14,6 @@ use std::sync::Arc;
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, PeerMisbehaved, RootCertStore, SignatureScheme};
@@ -60,7 +59,7 @@ struct Authority {
 
 impl Verifier {
     pub(super) fn new(trusted: Vec<CertificateDer<'static>>, roots: RootCertStore, check: Check) -> Verifier {
-        Verifier { trusted, roots, check, algorithms: default_provider().signature_verification_algorithms }
+        Verifier { trusted, roots, check, algorithms: super::provider().signature_verification_algorithms }
     }
 
     /// The trusted authorities that one of the presented certificates names. webpki would take any trusted certificate as an authority,
@@ -87,8 +86,8 @@ impl Verifier {
         };
         let Err(refusal) = self.check_by_webpki(server, chain, &authorities, now, &is_sound) else { return Ok(()) };
         let Ok(certificate) = parse(server) else { return Err(refusal) };
-        let fields = &certificate.tbs_certificate;
-        let is_unusual = fields.version == Version::V1 || (is_marked_as_authority(&certificate) && !has_name_limits(&certificate));
+        let fields = certificate.tbs_certificate();
+        let is_unusual = fields.version() == Version::V1 || (is_marked_as_authority(&certificate) && !has_name_limits(&certificate));
         let roots: Vec<Certificate> = authorities.into_iter().filter_map(|authority| authority.certificate).collect();
         let is_trusted = self.trusted.contains(server) && is_sound(Some(&certificate), &[]);
         if is_trusted || is_unusual && self.descends(&certificate, chain, &roots, &is_sound) {
@@ -100,7 +99,7 @@ impl Verifier {
         Err(match flaw.get() {
             Some(Unsound::NoServer) => CertificateError::InvalidPurpose.into(),
             Some(flaw) => CertificateError::Other(OtherError(Arc::new(flaw))).into(),
-            None if is_unusual || fields.issuer == fields.subject => CertificateError::UnknownIssuer.into(),
+            None if is_unusual || fields.issuer() == fields.subject() => CertificateError::UnknownIssuer.into(),
             None => refusal,
         })
     }
@@ -136,7 +135,9 @@ impl Verifier {
     /// Whether one of `roots` has signed a certificate, directly or through `chain` in its order.
     fn descends(&self, server: &Certificate, chain: &[CertificateDer<'_>], roots: &[Certificate], is_sound: IsSound<'_>) -> bool {
         let is_issuer = |issuer: &Certificate, below: &Certificate| {
-            issuer.tbs_certificate.subject == below.tbs_certificate.issuer && !has_name_limits(issuer) && self.has_signed(issuer, below)
+            issuer.tbs_certificate().subject() == below.tbs_certificate().issuer()
+                && !has_name_limits(issuer)
+                && self.has_signed(issuer, below)
         };
         let mut links = chain.iter().take(INTERMEDIATES_MAX).map_while(|link| parse(link).ok());
         let mut between: Vec<Certificate> = Vec::new();
@@ -152,9 +153,9 @@ impl Verifier {
     }
 
     fn has_signed(&self, issuer: &Certificate, certificate: &Certificate) -> bool {
-        let (Ok(key), Ok(signed)) = (public_key(issuer), certificate.tbs_certificate.to_der()) else { return false };
+        let (Ok(key), Ok(signed)) = (public_key(issuer), certificate.tbs_certificate().to_der()) else { return false };
         let Ok(key) = RawPublicKeyEntity::try_from(&key) else { return false };
-        self.algorithms.all.iter().any(|algorithm| key.verify_signature(*algorithm, &signed, certificate.signature.raw_bytes()).is_ok())
+        self.algorithms.all.iter().any(|algorithm| key.verify_signature(*algorithm, &signed, certificate.signature().raw_bytes()).is_ok())
     }
 
     fn check_name(&self, server: &CertificateDer<'_>, chain: &[CertificateDer<'_>], name: &ServerName<'_>) -> Result<(), Error> {

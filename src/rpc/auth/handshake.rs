@@ -19,7 +19,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use rustix::rand::{GetRandomFlags, getrandom};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -353,7 +353,7 @@ async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Resul
 }
 
 async fn write_small(stream: &mut (impl AsyncWrite + Unpin), what: &impl Serialize) -> Result<(), HandshakeError> {
-    let bytes = postcard::to_stdvec(what).map_err(|_| HandshakeError::Malformed)?;
+    let bytes = postcard::to_vec(what).map_err(|_| HandshakeError::Malformed)?;
     let length = u16::try_from(bytes.len()).ok().filter(|length| usize::from(*length) <= HELLO_BYTES_MAX);
     let length = length.ok_or(HandshakeError::Malformed)?;
     Ok(send(stream, &[length.to_le_bytes().as_slice(), &bytes].concat()).await?)
@@ -388,10 +388,10 @@ mod tests {
         assert_eq!(hex(&proofs.proof(Role::Acceptor)), "01d20022b3bf4655915717aa9119cbfec32af513779ace8edfb3f9e3ee98f4ad");
         let hello = Hello { cluster: Some(ClusterId(Uuid::from_u128(1))), from: Name::Controller(2), service: Service::PeerSnapshots };
         let id = "00000000000000000000000000000001";
-        assert_eq!(hex(&postcard::to_stdvec(&hello).unwrap()), format!("0110{id}000203"));
+        assert_eq!(hex(&postcard::to_vec(&hello).unwrap()), format!("0110{id}000203"));
         let hello = Hello { cluster: None, from: Name::Worker(WorkerId("w".into())), service: Service::Controller };
-        assert_eq!(hex(&postcard::to_stdvec(&hello).unwrap()), "0001017700");
+        assert_eq!(hex(&postcard::to_vec(&hello).unwrap()), "0001017700");
         let reply = HelloReply::OtherCluster { ours: ClusterId(Uuid::from_u128(1)) };
-        assert_eq!(hex(&postcard::to_stdvec(&reply).unwrap()), format!("0110{id}"));
+        assert_eq!(hex(&postcard::to_vec(&reply).unwrap()), format!("0110{id}"));
     }
 }

@@ -95,7 +95,7 @@ fn a_manual_run_names_the_flow_that_is_still_open() {
     let page = format!("/ui/runs/{}", site.run_id("list", site.run_to("list", "done")));
     assert_has(site.admin.0.get(&page).text, &advice);
     site.client().ok(&advice);
-    eventually("the flow ends", || Some(()).filter(|_| site.occurrence("list", due)["result"] != "open"));
+    eventually("the flow ends", || (site.occurrence("list", due)["result"] != "open").then_some(()));
     assert!(!site.client().ok("job run list --flow --wait 2>&1").contains("warning"));
 }
 

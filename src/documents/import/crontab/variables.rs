@@ -38,7 +38,7 @@ pub fn parse(line: &str) -> Option<(&str, &str)> {
         }
         _ => value.trim_end(),
     };
-    Some((name, value)).filter(|_| !name.is_empty())
+    (!name.is_empty()).then_some((name, value))
 }
 
 /// The error for a line such as `CRON_TZ=UTC 0 6 * * * report`, which some programs read as a job, but cron as a variable.

@@ -5,7 +5,7 @@ use std::error::Error;
 use chrono_flow_ledger::{Assign, Command as Entry, Forgive, Reply, Request};
 use chrono_flow_model::settings::{FOLDER, LOCK};
 use chrono_flow_model::{CatchUp, Folder, JobId, JobSpec, Lock, OnWorkerLost, Overlap, Pause, Reason, Retry, RunId, SessionId};
-use goldenscript::{Command, Runner};
+use goldenscript::{Argument, Command, Context, Runner};
 use uuid::Uuid;
 
 use super::world::{CLUSTER, DAY, Habit, World, at};
@@ -18,6 +18,19 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 fn word<T: serde::de::DeserializeOwned>(text: &str) -> Result<T> {
     Ok(serde_json::from_value(serde_json::Value::String(text.to_owned()))?)
+}
+
+/// The first argument without a key.
+fn first(command: &Command) -> Result<&str> {
+    Ok(command.consume_args().next_pos().ok_or("an argument is missing")?)
+}
+
+/// The `key=value` arguments.
+fn pairs(command: &Command) -> impl Iterator<Item = (&str, &str)> {
+    command.args.iter().filter_map(|argument| match argument {
+        Argument::KeyValue(key, value) => Some((key.as_str(), value.as_str())),
+        _ => None,
+    })
 }
 
 /// Applies `key=value` arguments to a job.
@@ -58,16 +71,13 @@ impl Script {
     }
 
     fn create(&mut self, command: &Command) -> Result<()> {
-        let mut args = command.consume_args();
-        let name = args.next_pos().ok_or("a name")?.value.clone();
-        let mut spec = JobSpec::new(&name, "* * * * * *", "true");
+        let mut spec = JobSpec::new(first(command)?, "* * * * * *", "true");
         let mut habit = Habit { lasts_ms: 100, succeeds: true };
-        for arg in &command.args {
-            match (arg.key.as_deref(), &*arg.value) {
-                (None, _) => {}
-                (Some("lasts"), value) => habit.lasts_ms = (value.parse::<f64>()? * 1000.0) as i64,
-                (Some("fails"), value) => habit.succeeds = !value.parse::<bool>()?,
-                (Some(key), value) => set(&mut spec, key, value)?,
+        for (key, value) in pairs(command) {
+            match key {
+                "lasts" => habit.lasts_ms = (value.parse::<f64>()? * 1000.0) as i64,
+                "fails" => habit.succeeds = !value.parse::<bool>()?,
+                _ => set(&mut spec, key, value)?,
             }
         }
         self.world.create(spec, habit);
@@ -75,12 +85,11 @@ impl Script {
     }
 
     fn edit(&mut self, command: &Command) -> Result<()> {
-        let id = self.job(&command.args.first().ok_or("a name")?.value)?;
+        let id = self.job(first(command)?)?;
         let mut failure = None;
-        let given = command.args.clone();
         self.world.edit(id, |spec| {
-            for arg in given.iter().filter(|arg| arg.key.is_some()) {
-                if let Err(error) = set(spec, arg.key.as_deref().unwrap_or(""), &arg.value) {
+            for (key, value) in pairs(command) {
+                if let Err(error) = set(spec, key, value) {
                     failure = Some(error.to_string());
                 }
             }
@@ -91,11 +100,11 @@ impl Script {
     /// `worker up|away|dies|cut|back [NAME] [label=value…]`. NAME' is another process with the same name.
     fn worker(&mut self, command: &Command) -> Result<()> {
         let mut args = command.consume_args();
-        let word = args.next_pos().ok_or("a word")?.value.clone();
-        let name: &'static str = args.next_pos().map_or("w", |arg| String::leak(arg.value.clone()));
-        match word.as_str() {
+        let word = args.next_pos().ok_or("a word")?;
+        let name: &'static str = args.next_pos().map_or("w", |name| name.to_owned().leak());
+        match word {
             "up" => {
-                let labels = command.args.iter().filter_map(|arg| Some((arg.key.clone()?, arg.value.clone())));
+                let labels = pairs(command).map(|(label, value)| (label.to_owned(), value.to_owned()));
                 if !self.world.worker_up(name, labels.collect()) {
                     self.world.diary.push(format!("         {name} has to wait"));
                 }
@@ -110,8 +119,8 @@ impl Script {
     }
 
     fn trigger(&mut self, command: &Command) -> Result<()> {
-        let job = self.job(&command.args.first().ok_or("a name")?.value)?;
-        let key = command.args.iter().find(|arg| arg.key.as_deref() == Some("key")).map(|arg| arg.value.clone());
+        let job = self.job(first(command)?)?;
+        let key = command.consume_args().take_key("key");
         let number = self.world.starts.len() + self.world.diary.len();
         let run = RunId::at(self.world.now, Uuid::new_v5(&CLUSTER.0, &number.to_be_bytes()).as_u128());
         let request = match &key {
@@ -125,7 +134,7 @@ impl Script {
     }
 
     fn cancel(&mut self, command: &Command) -> Result<()> {
-        let job = self.job(&command.args.first().ok_or("a name")?.value)?;
+        let job = self.job(first(command)?)?;
         let open = self.world.ledger.open_runs_of(job).map(|run| run.id).collect::<Vec<_>>();
         let now = self.world.now;
         for run in open {
@@ -136,15 +145,17 @@ impl Script {
 }
 
 impl Runner for Script {
-    fn run(&mut self, command: &Command) -> std::result::Result<String, Box<dyn Error>> {
-        let first = || command.args.first().map(|arg| arg.value.clone()).ok_or("an argument is missing");
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, _: &Context) -> Result<String> {
+        let first = || first(command);
         match command.name.as_str() {
-            "at" => self.world.now = at(&first()?)?,
+            "at" => self.world.now = at(first()?)?,
             "create" => self.create(command)?,
             "level" => drop(self.world.apply(vec![Entry::Raise { level: first()?.parse()? }])),
             // `pause FOLDER [until=TIME]`, `resume FOLDER`
             "pause" | "resume" => {
-                let until = command.args.iter().find(|arg| arg.key.is_some()).map(|arg| at(&arg.value)).transpose()?;
+                let until = command.consume_args().take_key("until").map(at).transpose()?;
                 let pause = (command.name == "pause").then_some(Pause { reason: None, until });
                 let request =
                     Request { id: Uuid::new_v5(&CLUSTER.0, format!("{} {}", self.world.now, first()?).as_bytes()), is_named: false };
@@ -166,7 +177,7 @@ impl Runner for Script {
             }
             "edit" => self.edit(command)?,
             "delete" => {
-                let job = self.job(&first()?)?;
+                let job = self.job(first()?)?;
                 self.world.delete(job);
             }
             "trigger" => self.trigger(command)?,
@@ -178,9 +189,9 @@ impl Runner for Script {
             }
             "slots" => self.world.set_slots(first()?.parse()?),
             "takeover" => self.world.take_over(),
-            "run" => self.world.run_to(at(&first()?)?),
+            "run" => self.world.run_to(at(first()?)?),
             "settle" => self.world.settle(),
-            "store" => match first()?.as_str() {
+            "store" => match first()? {
                 "away" => self.world.records_automatically = false,
                 "back" => {
                     self.world.records_automatically = true;
@@ -190,7 +201,7 @@ impl Runner for Script {
             },
             "lookahead" => self.world.set_lookahead(first()?.parse::<i64>()? * 1000),
             "unrecorded_max" => self.world.set_unrecorded_max(first()?.parse()?),
-            "revokes" => match first()?.as_str() {
+            "revokes" => match first()? {
                 "wait" => self.world.holds_back_revokes = true,
                 "answer" => {
                     self.world.holds_back_revokes = false;

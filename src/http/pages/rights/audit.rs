@@ -110,7 +110,9 @@ async fn search(context: &Context, wanted: &Wanted<'_>, mut before: Option<Audit
             }
             (before, found.searched) = (Some(audit::place(&record)), found.searched + 1);
             // A record that can't be read has no time.
-            found.oldest = Some(record.at).filter(|_| !record.action.is_empty()).or(found.oldest);
+            if !record.action.is_empty() {
+                found.oldest = Some(record.at);
+            }
             found.records.extend(is_match.then_some(record));
         }
         if is_last || is_from_ledger || has_stopped_early {

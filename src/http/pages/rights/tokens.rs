@@ -30,7 +30,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, page: &To
     let mut tokens = context.engine.for_rights().tokens();
     tokens.sort_by_key(|(_, token)| std::cmp::Reverse(token.created_at));
     let visit = Visit::of(context, &request.headers);
-    let owner = Some(&context.caller.rights).filter(|_| !context.caller.may_do_all());
+    let owner = (!context.caller.may_do_all()).then_some(&context.caller.rights);
     visit.answer(status, "tokens", "Tokens", &ui::tokens(&TokensPage { tokens: &tokens, owner, ..*page }, &visit.clock))
 }
 

@@ -85,7 +85,7 @@ fn only_a_job_with_a_rule_keeps_its_order_and_needs_level_7() {
         let spec = read(json!({"parameters": given})).unwrap();
         let text = SpecText::of(&spec).unwrap();
         assert_eq!(text.as_str(), format!(r#"{{"command":"true","kind":"level {level}","name":"a","parameters":{stored}}}"#));
-        assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&spec).unwrap()), Ok(spec));
+        assert_eq!(postcard::from_bytes(&postcard::to_vec(&spec).unwrap()), Ok(spec));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Random comparison with croner 4, an independent implementation.
+//! Random comparison with croner, an independent implementation.
 //!
 //! Only clock readings come from croner. There are two differences: if a day field begins with a star, croner needs its `+` to combine the
 //! day fields by AND. And this test converts readings to instants by our rules, with jiff's ambiguity functions, which the program itself

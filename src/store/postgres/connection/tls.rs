@@ -135,7 +135,7 @@ fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey> {
     let unusable = |_| anyhow!("the key in {key_is} is not usable; allowed: RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519");
     let signer = chrono_flow_platform::tls::provider().key_provider.load_private_key(der).map_err(unusable)?;
     // rustls has this check too, but refuses certificates of version 1 in it.
-    let public_key = own.tbs_certificate.subject_public_key_info.to_der().ok();
+    let public_key = own.tbs_certificate().subject_public_key_info().to_der().ok();
     if signer.public_key().is_some_and(|ours| Some(ours.to_vec()) != public_key) {
         bail!("the key in {key_is} does not belong to the certificate in {certificate_is}");
     }

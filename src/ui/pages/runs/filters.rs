@@ -104,7 +104,8 @@ pub fn form(show: &str, filters: &Filters, choices: &Choices, wrong: Option<&str
 
 /// `options` has the value and the text of each choice. The history may know more, such as a worker that is gone.
 fn choice(name: &str, label: &str, chosen: &str, options: &[(&str, &str)]) -> Markup {
-    let other = Some((chosen, chosen)).filter(|_| !chosen.is_empty() && options.iter().all(|(value, _)| *value != chosen));
+    let is_unlisted = !chosen.is_empty() && options.iter().all(|(value, _)| *value != chosen);
+    let other = is_unlisted.then_some((chosen, chosen));
     html! {
         label {
             (label)

@@ -72,7 +72,7 @@ fn read_grid(api: &Api, job: JobId, path: &str, query: &[(&str, String)], count:
             break;
         }
     }
-    let unread = Some(all.last()?.due_at).filter(|_| all.len() >= columns.saturating_add(IDLE_MAX));
+    let unread = (all.len() >= columns.saturating_add(IDLE_MAX)).then_some(all.last()?.due_at);
     let grid = Grid::new(&flow, all, columns);
     Some((Grid { older: grid.older.or(unread), ..grid }, is_from_ledger))
 }

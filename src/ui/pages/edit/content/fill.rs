@@ -21,7 +21,7 @@ pub fn fill_all(all: &[Field], document: &Map<String, Value>, now: &Zoned) -> Ty
         let normal = field.normal(value, now);
         let reads_back = |filled: &Typed| {
             // A name loses the blanks around its parts only when somebody changes it.
-            let known = Some(value).filter(|_| field.path == "name");
+            let known = (field.path == "name").then_some(value);
             read(field, filled, known, &mut Vec::new()).map_or_else(|| field.default().clone(), |read| field.normal(&read, now)) == normal
         };
         let is_typed_number = value.is_string() && matches!(field.widget, Widget::Number(_));
