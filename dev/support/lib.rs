@@ -34,8 +34,11 @@ pub mod work;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-/// The program under test. Cargo builds it for the tests of the root package, one folder above their own programs.
+/// The program under test. Cargo builds it for the tests of the root package, in a folder above their own programs.
 pub fn program() -> &'static Path {
-    static PATH: LazyLock<PathBuf> = LazyLock::new(|| std::env::current_exe().unwrap().parent().unwrap().with_file_name("chrono-flow"));
+    static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
+        let test = std::env::current_exe().unwrap();
+        test.ancestors().map(|folder| folder.join("chrono-flow")).find(|path| path.is_file()).expect("Cargo has built the program")
+    });
     &PATH
 }

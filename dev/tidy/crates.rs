@@ -65,6 +65,8 @@ fn locked_dependencies() -> BTreeMap<String, BTreeSet<String>> {
         let dependencies = rest.lines().filter_map(|line| line.strip_prefix(" \"")?.split(['"', ' ']).next());
         packages.entry(name.to_owned()).or_default().extend(dependencies.map(str::to_owned));
     }
+    // The lock file lists the packages of all targets. This one is compiled only for WebAssembly, where it can use tokio.
+    packages.insert("js-sys".into(), BTreeSet::new());
     // The workspace gives this package a shorter name.
     packages.insert("refinery".into(), packages["refinery-core"].clone());
     packages

@@ -261,7 +261,7 @@ mod tests {
     fn request(headers: &[(&str, &str)], body: &[&str]) -> Request {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
-            map.append(HeaderName::from_bytes(name.as_bytes()).unwrap(), value.parse().unwrap());
+            map.append(HeaderName::from_bytes(name.as_bytes()).unwrap(), value.as_bytes().try_into().unwrap());
         }
         let body = receive(&map, stream(body), 10_000, &mut Budget::new(2 * limits::BODY_BYTES_MAX).share()).now_or_never().unwrap();
         Request { name: "PUT /".into(), headers: map, query: Query::default(), path_values: Vec::new(), body, form: None }

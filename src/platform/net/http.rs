@@ -46,7 +46,8 @@ impl Request {
     pub fn header(mut self, name: &str, value: &str) -> Result<Request, Failure> {
         let key = HeaderName::try_from(name).map_err(|_| Cause::Invalid.with(format!("`{name}` is not a valid name of a header")))?;
         let invalid = |_| Cause::Invalid.with(format!("the header `{name}` contains a line break or another control character"));
-        self.headers.insert(key, HeaderValue::try_from(value).map_err(invalid)?);
+        // As bytes, because the conversions from text take only ASCII.
+        self.headers.insert(key, HeaderValue::from_bytes(value.as_bytes()).map_err(invalid)?);
         Ok(self)
     }
 

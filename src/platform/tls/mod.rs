@@ -1,28 +1,23 @@
 //! TLS with rustls and ring. `trust` has the certificates that clients trust, and `verifier` checks servers against them, with `path` and
-//! `fields`.
+//! `fields`. `crypto` has the algorithms.
 //! [`certificate`] has the certificate of this process, and `authority` the cluster's own certificate authorities.
 
 pub mod authority;
 pub mod certificate;
+mod crypto;
 mod fields;
 mod path;
 pub mod trust;
 mod verifier;
 
 use std::path::Path;
-use std::sync::Arc;
 
 use anyhow::Result;
 use rustls_pki_types::CertificateDer;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
+pub use crypto::provider;
 use trust::{Check, Trust};
-
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, but the other provider is a large build of C")]
-pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
 
 /// A client that trusts the certificates in `file` (PEM), and checks the host name.
 ///

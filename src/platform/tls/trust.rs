@@ -121,7 +121,7 @@ impl Trust {
 
     /// The settings of a client, before its own certificate is added.
     pub fn builder(self, check: Check) -> ConfigBuilder<ClientConfig, WantsClientCert> {
-        let builder = ClientConfig::builder_with_provider(super::provider()).with_safe_default_protocol_versions();
+        let builder = ClientConfig::builder_with_provider(super::crypto::provider()).with_safe_default_protocol_versions();
         let verifier = Arc::new(Verifier::new(self.certificates, self.roots, check));
         builder.expect("ring supports the default versions").dangerous().with_custom_certificate_verifier(verifier)
     }

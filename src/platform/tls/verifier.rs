@@ -59,7 +59,7 @@ struct Authority {
 
 impl Verifier {
     pub(super) fn new(trusted: Vec<CertificateDer<'static>>, roots: RootCertStore, check: Check) -> Verifier {
-        Verifier { trusted, roots, check, algorithms: super::provider().signature_verification_algorithms }
+        Verifier { trusted, roots, check, algorithms: super::crypto::provider().signature_verification_algorithms }
     }
 
     /// The trusted authorities that one of the presented certificates names. webpki would take any trusted certificate as an authority,

@@ -173,7 +173,7 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 
 fn headers(text: &str) -> Result<HeaderMap, String> {
     let header = |((name, value), number): ((String, String), usize)| {
-        let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+        let header = HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
         header.ok_or_else(|| format!("item {number} is not a valid header; allowed: NAME=VALUE, such as authorization=Bearer%20TOKEN"))
     };
     pairs(text)?.into_iter().zip(1..).map(header).collect()
@@ -243,5 +243,6 @@ mod tests {
         let headers = |variables: &str| read(Some("http://c"), variables).0.unwrap().headers.len();
         assert_eq!((headers("*HEADERS=key=k"), headers("*HEADERS=key=k;*ENDPOINT=http://c:80/")), (1, 1));
         assert_eq!(headers("*HEADERS=key=k;*ENDPOINT=https://vendor"), 0);
+        assert_eq!(headers("*HEADERS=team=Z%C3%BCrich"), 1);
     }
 }
