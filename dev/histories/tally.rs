@@ -91,8 +91,7 @@ impl Tally {
         self.results.insert(variant(&message.about));
         let About::Jobs { event, runs, .. } = &message.about else { return };
         self.results.insert(variant(event));
-        let Some((run, _)) = runs.last() else { return };
-        let Some(detail) = ledger.notifications().detail(message, run) else { return };
+        let Some(detail) = ledger.notifications().detail(message, runs.len().saturating_sub(1)) else { return };
         self.note_verdict(detail.verdict);
         self.results.extend(detail.remark.iter().map(variant));
     }

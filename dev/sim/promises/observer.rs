@@ -147,8 +147,8 @@ impl Observer {
             if self.reads_advice && !message.is_open && self.read.insert(message.id) {
                 self.desk.receive(advice_in(ledger, message));
             }
-            for (_, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
-                let detail = ledger.notifications().detail(message, run);
+            for (place, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
+                let detail = ledger.notifications().detail(message, place);
                 let remark = detail.and_then(|detail| detail.remark.as_ref());
                 if let Some(news) = remark.and_then(news_of) {
                     let target = message.target.to_string();

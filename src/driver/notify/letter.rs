@@ -257,7 +257,7 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
 pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) -> Letter {
     let mut letter = letter(message, background);
     let About::Jobs { event, runs, count, .. } = &message.about else { return letter };
-    let details = Vec::from_iter(runs.iter().map(|(run, _)| ledger.notifications().detail(message, run)));
+    let details = Vec::from_iter((0..runs.len()).map(|place| ledger.notifications().detail(message, place)));
     let mut lines = Vec::new();
     for (run, detail) in letter.runs.iter_mut().zip(&details) {
         let work = detail.map(|detail| Work::of(ledger, run, detail));

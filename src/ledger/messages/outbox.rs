@@ -90,9 +90,13 @@ impl Outbox {
         self.targets.get(target).map_or(0, |delivery| delivery.waiting)
     }
 
-    pub fn detail(&self, message: &Message, run: &Run) -> Option<&Arc<Detail>> {
-        let mut all = self.details.range((message.id, 0)..=(message.id, u32::MAX)).map(|(_, detail)| detail);
-        all.find(|(job, id, _)| (*job, *id) == (run.job_id, run.id)).map(|(.., detail)| detail)
+    /// `message` may be a copy without the runs of some jobs, so its places can differ from ours. And it can name a run twice.
+    pub fn detail(&self, message: &Message, place: usize) -> Option<&Arc<Detail>> {
+        let About::Jobs { runs, .. } = &message.about else { return None };
+        let (run, _) = runs.get(place)?;
+        let earlier_mentions = runs[..place].iter().filter(|(other, _)| (other.job_id, other.id) == (run.job_id, run.id)).count();
+        let all = self.details.range((message.id, 0)..=(message.id, u32::MAX)).map(|(_, detail)| detail);
+        all.filter(|(job, id, _)| (*job, *id) == (run.job_id, run.id)).nth(earlier_mentions).map(|(.., detail)| detail)
     }
 
     /// All details, for a snapshot.

@@ -10,7 +10,7 @@ use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::time::secs_to_ms;
 use chrono_flow_model::{
-    Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobSpec, JobTrouble, Notify, Rule, Run, Target, TargetKind, level,
+    Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobSpec, JobTrouble, Notify, Rule, Target, TargetKind, level,
 };
 
 /// The rules and targets of messages.
@@ -169,9 +169,9 @@ impl<'a> Notifications<'a> {
         }
     }
 
-    /// The detail for a run of a message. Messages from below level 7 have none.
-    pub fn detail(self, message: &Message, run: &Run) -> Option<&'a Arc<Detail>> {
-        self.ledger.outbox.detail(message, run)
+    /// The detail for the run at this place of a message. Messages from below level 7 have none.
+    pub fn detail(self, message: &Message, place: usize) -> Option<&'a Arc<Detail>> {
+        self.ledger.outbox.detail(message, place)
     }
 }
 

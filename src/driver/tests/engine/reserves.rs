@@ -128,7 +128,7 @@ fn a_message_about_all_jobs_names_a_job_of_each_team() {
         fail_in_both(world, &Notify::default());
         let (_, message) = world.ledger.messages().next().unwrap();
         let About::Jobs { runs, count: 31, .. } = &message.about else { panic!("{message:?}") };
-        runs.iter().find(|(run, _)| run.job_name == "b/x").map(|(run, _)| world.ledger.notifications().detail(message, run).is_some())
+        runs.iter().position(|(run, _)| run.job_name == "b/x").map(|place| world.ledger.notifications().detail(message, place).is_some())
     });
     assert_eq!(is_described, [None, Some(true)]);
 }
