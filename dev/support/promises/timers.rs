@@ -153,7 +153,14 @@ impl<'a> Checks<'a> {
         let truth = self.truth;
         let job = digest.job;
         if digest.news == News::Dismissed {
-            self.insist(self.dismissed_at(job).is_some(), AlarmEndsWithCause, (job, digest.due), "nobody has dismissed these timers");
+            // A repair gives up the work of a step that a deletion has cut off from its flow.
+            let is_cut_off = truth.is_cut_off(job, digest.at);
+            self.insist(
+                self.dismissed_at(job).is_some() || is_cut_off,
+                AlarmEndsWithCause,
+                (job, digest.due),
+                "nobody has dismissed these timers",
+            );
         } else if digest.news == News::AllDone {
             let before = truth.story.digests.iter().rev().filter(|it| it.at < digest.at && it.job == job && it.target == digest.target);
             for told in before.take_while(|it| it.news == News::Undone) {

@@ -70,6 +70,12 @@ impl<'a> Truth<'a> {
         self.story.jobs[&job].iter().find(|it| it.spec.is_null()).map(|it| it.at)
     }
 
+    /// Whether deletions have left a step no way to its root by this time.
+    pub fn is_cut_off(&self, job: i64, at: Ms) -> bool {
+        let is_gone = |parent: i64| self.deleted_at(parent).is_some_and(|deleted| deleted <= at) || self.is_cut_off(parent, at);
+        job != self.root(job) && self.edges[&job].iter().all(|(parent, _)| is_gone(*parent))
+    }
+
     pub fn root(&self, job: i64) -> i64 {
         self.edges[&job].first().map_or(job, |(parent, _)| self.root(*parent))
     }

@@ -39,6 +39,7 @@ pub(super) fn judge_timer(ledger: &mut Ledger, work: &Work, key: Arc<str>) {
 }
 
 /// A repair goes by today's flow. A step that has left it has no occurrence for this timer any more, so it must not count it.
+/// Its work was not done, so its targets hear that it is given up.
 pub(super) fn release_former_steps(ledger: &mut Ledger, at: UnixMs, id: RunId, flow: &Group) {
     let (Some(key), Some(round)) = (flow.key(), ledger.flows.round(id)) else { return };
     let has_left = |job: &JobId| flow.members.iter().all(|step| step.job != *job);
@@ -50,7 +51,7 @@ pub(super) fn release_former_steps(ledger: &mut Ledger, at: UnixMs, id: RunId, f
         if let Some(example) = example
             && ledger.occurrences().undone_timers(job).is_none()
         {
-            end_digest(ledger, at, &example.with(Remark::TimersDone));
+            end_digest(ledger, at, &example.with(Remark::TimersDismissed(1)));
         }
     }
 }
