@@ -238,7 +238,8 @@ impl Sim {
             old.changes().map(|(index, job)| ChangeRecord { ledger_index: index, job: JobRecord::clone(job) }).collect();
         let step = Step { ledger: old.number(), from: 0, to: old.applied() };
         self.mend_at(self.now_ms + 8_000, Mend::OldLedgerWrites(step, rows));
-        self.witness.found_anew();
+        let recorded = self.store.lock().unwrap().kept.rows.keys().copied().collect();
+        self.witness.found_anew(&recorded);
         self.forget_answers();
     }
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chrono_flow_ledger::{Command, Effect, Ledger, OpenRun, Reply, Write, decode_entry};
+use chrono_flow_ledger::{Command, Effect, Ledger, OpenRun, Reply, TimerCommand, TimerResult, Write, decode_entry};
 use chrono_flow_model::settings::ABSENCE;
 use chrono_flow_model::worker::Absence;
-use chrono_flow_model::{Epoch, JobId, NodeId, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{Epoch, JobId, NodeId, Overlap, Reason, Run, RunId, RunState, SessionId, TimerEdit, Trigger, UnixMs, WorkerId};
 use uuid::Uuid;
 
 use crate::calendars;
@@ -58,6 +58,8 @@ pub struct Witness {
     pub last_starts: BTreeMap<JobId, u64>,
     /// Runs of earlier ledgers.
     pub earlier: BTreeSet<RunId>,
+    /// The runs of timers that only a lost ledger knew. An application that sets such a timer again gets it again.
+    lost_timers: Vec<Run>,
     /// The last instant that the lost ledger can have decided.
     lost_after: Option<UnixMs>,
     /// Only in histories with flows.
@@ -77,11 +79,14 @@ impl Witness {
     }
 
     /// The ledger is lost, and a new one begins. Earlier starts still count.
-    pub fn found_anew(&mut self) {
-        let old = std::mem::take(self);
+    pub fn found_anew(&mut self, recorded: &BTreeSet<RunId>) {
+        let mut old = std::mem::take(self);
+        let unrecorded = old.history.rows.values().map(|(_, row)| row).filter(|row| !recorded.contains(&row.id));
+        old.lost_timers.extend(unrecorded.filter(|row| row.trigger.is_timer()).cloned());
         let rows = old.history.rows.into_keys();
         *self = Witness {
             started: old.started,
+            lost_timers: old.lost_timers,
             fires: old.fires,
             refused: old.refused,
             unrecorded_max: old.unrecorded_max,
@@ -110,6 +115,16 @@ impl Witness {
         self.apply(*index, entry);
     }
 
+    fn forget_timers_set_again(&mut self, command: &Command, reply: &Reply) {
+        let (Command::Timer(TimerCommand::Change(change)), Reply::Timers(results)) = (command, reply) else { return };
+        for (edit, result) in change.edits.iter().zip(results) {
+            let (TimerEdit::Set { at, .. }, TimerResult::Created) = (edit, result) else { continue };
+            for run in self.lost_timers.extract_if(.., |run| (run.job_id, run.scheduled_at) == (change.job, *at)) {
+                self.started.remove(&run.id);
+            }
+        }
+    }
+
     fn apply(&mut self, index: u64, entry: &[u8]) {
         let commands = decode_entry(entry).expect("an entry that a node has applied");
         let before = self.ledger.clone();
@@ -120,6 +135,7 @@ impl Witness {
                 println!("entry {index}: {command:?} -> {reply:?}");
             }
             self.history.seen(command, reply);
+            self.forget_timers_set_again(command, reply);
             self.calendars.as_mut().and_then(|oracle| oracle.command(command, reply, &before, &self.ledger));
             if let (Command::OpenSession { worker, data_dir, .. }, Reply::Session(_)) = (command, reply) {
                 self.opened.push((worker.clone(), *data_dir));

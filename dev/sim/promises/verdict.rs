@@ -20,7 +20,8 @@ pub fn check_promises(seed: u64, story: &Story) {
         Promise::AdviceWorks => Check::AdviceWorks,
     };
     findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
-    check.fail(format_args!("{}", evidence(story, first)))
+    let evidence = Vec::from_iter(findings.iter().take(3).map(|finding| evidence(story, finding)));
+    check.fail(format_args!("{}", evidence.join("\n\n")))
 }
 
 /// All that users know about the flow and the due time of a finding.

@@ -54,12 +54,9 @@ impl Checks<'_> {
             self.demand(is_fresh, GreenMeansDone, work, "a step with `flow_end` did not run after a repair");
         }
         let is_dropped = ["upstream", "replaced", "overlap", "not_needed"].contains(&&*shown.cause);
-        self.demand(
-            !is_dropped || truth.tries(truth.root(job), due).is_empty(),
-            NotDoneIsTold,
-            work,
-            "a step with `flow_end` was left out",
-        );
+        // A worker that dies before it has noted a refusal truly returns the run as not started.
+        let has_begun = truth.tries(truth.root(job), due).iter().any(|it| !(it.has_no_process && it.was_given_up));
+        self.demand(!is_dropped || !has_begun, NotDoneIsTold, work, "a step with `flow_end` was left out");
     }
 
     pub fn same_worker(&mut self, command: &Command) {
