@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::groups::Group;
+use crate::kind::RunOrigin;
 use crate::state::Ledger;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, RunId, Trigger, UnixMs, Values, level};
@@ -48,6 +50,15 @@ impl Occurrences<'_> {
         // A job without a schedule can have thousands of open runs. A fire that is only staged is not due yet.
         let has_open = || self.has_schedule(job) && self.open_work(job).any(|work| work.times.last <= now);
         (has_undone || has_open()) && self.has_other_parameters(first_job, values)
+    }
+
+    /// Whether [`Self::is_beside_due_time`] can have held for this flow at some time.
+    pub(crate) fn may_be_beside_due_time(self, id: RunId, flow: &Group) -> bool {
+        let ledger = self.ledger;
+        if ledger.level() < level::UNDONE_DUE_TIMES || ledger.origin_of_flow(id) != RunOrigin::Manual || !self.has_schedule(flow.job()) {
+            return false;
+        }
+        flow.parameters.as_ref().is_some_and(|values| self.has_other_parameters(flow.job(), values))
     }
 
     /// The due times of roots and plain jobs that have recently ended undone, and that their health no longer names.
