@@ -27,7 +27,13 @@ impl Truth<'_> {
 
     pub fn is_rolled_back(&self, success: &Command) -> bool {
         let has_run = |it: &Command| !it.has_no_process && !it.was_given_up && self.has_run_as_handler(it);
-        success.flow.is_some() && !success.is_idle && self.roll_backs_of(success).any(has_run)
+        success.flow.is_some() && !success.is_idle && self.roll_backs_of(success).any(|it| has_run(it) && !self.has_lost_its_job(it))
+    }
+
+    /// A fan-out that is deleted before its end counts as one without `undoes`.
+    fn has_lost_its_job(&self, command: &Command) -> bool {
+        let end = self.story.ends.get(&(command.job, command.due));
+        command.shard.is_some() && self.deleted_at(command.job).is_some_and(|deleted| end.is_none_or(|end| *end >= deleted))
     }
 
     /// A manual flow that begins in the middle lacks the edges from other branches. Without its `on: failure`, a step is no handler.
