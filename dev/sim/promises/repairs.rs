@@ -193,13 +193,14 @@ impl User<'_> {
 
 impl Errand {
     async fn run(mut self, engine: EngineHandle) -> Result<(), EngineError> {
-        let mut plans = self.plan(&engine).await?;
+        let mut plans = self.plan(&engine, Vec::new()).await?;
         if self.is_by_client && self.may_begin(&plans) {
             let run: Vec<RunId> =
                 plans.iter().filter(|plan| plan.shown.state == RepairState::Planned).map(|plan| plan.shown.run_id).collect();
             if !run.is_empty() {
+                let planned = run.iter().map(|run| run.instant().0).collect();
                 self.asked = RepairJob { run, when: Vec::new(), key: Vec::new(), all: false, since: None, ..self.asked };
-                plans = self.plan(&engine).await?;
+                plans = self.plan(&engine, planned).await?;
             }
         }
         if !self.may_begin(&plans) {
@@ -235,7 +236,7 @@ impl Errand {
     }
 
     /// Reads the plan as a person would: takes some ways out of doubts, and notes advice that is wrong.
-    async fn plan(&mut self, engine: &EngineHandle) -> Result<Vec<PlannedRepair>, EngineError> {
+    async fn plan(&mut self, engine: &EngineHandle, planned: Vec<Ms>) -> Result<Vec<PlannedRepair>, EngineError> {
         let plans = engine.plan_repairs(self.job, &self.asked, self.from, &self.requester).await;
         let is_wrong = |error: &&FlowError| WRONG.contains(&error.code);
         let error = match &plans {
@@ -245,7 +246,8 @@ impl Errand {
             Err(_) => None,
         };
         if let Some(Advised { job, due, command }) = self.advised.clone() {
-            self.desk.0.lock().unwrap().pastes.push(Paste { at: self.sent.0, job: job.0, due: due.0, command, error });
+            let paste = Paste { at: self.sent.0, job: job.0, due: due.0, command, planned, answered: self.now(), error };
+            self.desk.0.lock().unwrap().pastes.push(paste);
         }
         for shown in plans.iter().flatten().map(|plan| &plan.shown).filter(|shown| shown.state == RepairState::InDoubt) {
             let way_out = any(&mut self.random, shown.doubts.iter().flat_map(|doubt| &doubt.ways_out)).filter(|_| self.random.chance(60));

@@ -64,7 +64,15 @@ impl Checks<'_> {
     pub fn paste(&mut self, paste: &Paste) {
         let truth = self.truth;
         let has_lost_a_job = truth.flow(paste.job).any(|step| truth.deleted_at(step).is_some());
-        self.demand(paste.error.is_none() || has_lost_a_job, AdviceWorks, (paste.job, paste.due), "a command that we advised is wrong");
+        // Between the two requests, an edit of the schedule or a restore can take away what the plan has named. Then nothing starts.
+        let was_edited = truth.story.jobs[&truth.root(paste.job)].iter().any(|it| (paste.at..=paste.answered).contains(&it.at));
+        let is_outdated = paste.planned.iter().any(|due| was_edited || !truth.has_records(*due));
+        self.demand(
+            paste.error.is_none() || has_lost_a_job || is_outdated,
+            AdviceWorks,
+            (paste.job, paste.due),
+            "a command that we advised is wrong",
+        );
     }
 }
 

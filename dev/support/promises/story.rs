@@ -120,6 +120,9 @@ pub struct Paste {
     pub job: i64,
     pub due: Ms,
     pub command: String,
+    /// The client asks twice: for a plan, and then for the work of that plan. These are its due times, in the second request.
+    pub planned: Vec<Ms>,
+    pub answered: Ms,
     /// The answer, if it says that the command itself is wrong.
     pub error: Option<String>,
 }
