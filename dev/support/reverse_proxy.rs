@@ -55,6 +55,7 @@ impl ReverseProxy {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&[Certificate::from_der(authority.der()).to_owned()]));
+        let tls = tls.unversioned_rustls_crypto_provider(chrono_flow_platform::tls::provider());
         let config = ureq::Agent::config_builder().tls_config(tls.build()).proxy(None).timeout_global(Some(PATIENCE));
         let agent = config.http_status_as_error(false).max_redirects(0).max_redirects_will_error(false).build().into();
         ReverseProxy { origin: format!("https://localhost:{}", port.local_addr().unwrap().port()), agent, port, dir, process: None }

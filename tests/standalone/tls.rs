@@ -31,7 +31,8 @@ fn write_pair(place: &Place, issuer: &Issuer) {
 /// The status and the text of a response, or the error.
 fn ask(url: &str, authority: &[u8]) -> Result<(u16, String), String> {
     let trusted = RootCerts::new_with_certs(&[Certificate::from_der(authority).to_owned()]);
-    let config = ureq::Agent::config_builder().http_status_as_error(false).tls_config(TlsConfig::builder().root_certs(trusted).build());
+    let tls = TlsConfig::builder().root_certs(trusted).unversioned_rustls_crypto_provider(chrono_flow_platform::tls::provider());
+    let config = ureq::Agent::config_builder().http_status_as_error(false).tls_config(tls.build());
     let agent: ureq::Agent = config.proxy(None).build().into();
     let mut answer = agent.get(url).call().map_err(|error| error.to_string())?;
     Ok((answer.status().as_u16(), answer.body_mut().read_to_string().unwrap()))
