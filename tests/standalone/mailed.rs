@@ -99,6 +99,19 @@ fn each_recipient_gets_each_mail_once_whatever_happens_to_the_others() {
 
 #[test]
 #[ignore = "needs the Python tools and openssl"]
+fn a_domain_can_have_an_underscore() {
+    let mail = MailServer::start();
+    let server = mail.client();
+    let api = server.api();
+    let mut target = mail.target(LOGIN, "starttls", "", &["Ops <on_call@mail_relay>", "boss@example.com"]);
+    target["from"] = json!("cron@my_host.internal");
+    set(&api, "ops", target);
+    fail(&api, "a", "", "ops");
+    assert_eq!(mail.wait_mails(1)[0]["to"], json!(["on_call@mail_relay", "boss@example.com"]));
+}
+
+#[test]
+#[ignore = "needs the Python tools and openssl"]
 fn a_wrong_password_costs_one_login_and_no_mail() {
     let mail = MailServer::start();
     let server = mail.client();

@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use lettre::address::{AddressError, Envelope};
-use lettre::message::header::{HeaderName, HeaderValue};
-use lettre::message::{Mailbox, SinglePart};
+use lettre::message::header::{self, HeaderName, HeaderValue};
+use lettre::message::{Mailbox, Mailboxes, SinglePart};
 use lettre::{Address, Message};
 use url::Host;
 
@@ -53,9 +53,17 @@ impl Mailer {
 
 /// An address with its domain in ASCII, which every server takes.
 fn mailbox(text: &str) -> Result<Mailbox, AddressError> {
-    let Mailbox { name, email } = text.parse()?;
-    let domain = Host::parse(email.domain()).ok().filter(|_| !email.domain().is_ascii());
-    Ok(Mailbox { name, email: domain.map_or(Ok(email.clone()), |domain| Address::new(email.user(), domain.to_string()))? })
+    // lettre refuses `_` in a domain, but internal names have it. So it checks the address with a letter in that place.
+    let without_underscore = |text: &str| text.replace('_', "x");
+    let (before, after) = text.rsplit_once('@').ok_or(AddressError::MissingParts)?;
+    let Mailbox { name, email } = format!("{before}@{}", without_underscore(after)).parse()?;
+    let typed = after.trim_start().get(..email.domain().len()).filter(|typed| without_underscore(typed) == email.domain());
+    let domain = typed.unwrap_or(email.domain());
+    let domain = match Host::parse(domain) {
+        Ok(host) if !domain.is_ascii() => host.to_string(),
+        _ => domain.to_owned(),
+    };
+    Ok(Mailbox { name, email: Address::new_dangerous(email.user(), domain) })
 }
 
 async fn transact(
@@ -103,16 +111,21 @@ fn message(from: &Mailbox, to: impl Iterator<Item = Mailbox>, letter: &Letter) -
     let domain = from.email.domain();
     // Mail programs show all mails about one job as one thread.
     let thread = uuid::Uuid::new_v5(&uuid::Uuid::nil(), letter.subject.as_bytes());
+    // The builder parses its addresses again, and would refuse some of `mailbox`. So they are set afterwards.
     let mail = Message::builder()
-        .from(from.clone())
+        .from(Address::new_dangerous("nobody", "invalid").into())
         .message_id(Some(format!("<{}@{domain}>", letter.id)))
         .references(format!("<{thread}@{domain}>"))
         // A recipient that gets its mails late still sees them in the order of the events.
         .date(UNIX_EPOCH + Duration::from_millis(letter.at.0.try_into().unwrap_or(0)))
         // `transact` names the recipients, but lettre needs an envelope even if none of them is valid.
         .envelope(Envelope::new(None, vec![from.email.clone()])?);
-    let mail = to.fold(mail, |mail, to| mail.to(to));
     let mut mail = mail.singlepart(SinglePart::plain(plain(letter)))?;
+    mail.headers_mut().set(header::From::from(Mailboxes::from(from.clone())));
+    let to = Mailboxes::from_iter(to);
+    if to.iter().next().is_some() {
+        mail.headers_mut().set(header::To::from(to));
+    }
     mail.headers_mut().insert_raw(subject(format!("[Chrono-Flow] {}", letter.title)));
     // Prevents automatic replies (RFC 3834).
     mail.headers_mut().insert_raw(HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned()));
