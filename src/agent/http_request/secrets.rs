@@ -86,8 +86,23 @@ pub fn credentials(request: &HttpRequest, env: &[(String, String)]) -> Vec<Strin
         }
         // Plain words in a path, such as `services`, are also in other text.
         let is_key = |segment: &&str| !segment.bytes().all(|byte| byte.is_ascii_lowercase());
-        parts.extend(url.path().split('/').filter(is_key).chain([url.path()]).filter(|_| is_secret).map(str::to_owned));
+        for path in [url.path(), address.sent_path()] {
+            parts.extend(path.split('/').filter(is_key).chain([path]).filter(|_| is_secret).map(str::to_owned));
+        }
     }
     let decoded: Vec<String> = parts.iter().map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned()).collect();
     parts.into_iter().chain(decoded).filter(|part| part.len() >= PART_BYTES_MIN).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_a_secret_url_is_masked_as_it_is_sent() {
+        let request: HttpRequest = serde_json::from_str(r#"{"url": {"secret": "hook"}}"#).unwrap();
+        let env = [(variable(0), "https://h/Tok^en%2F12345".to_owned())];
+        let parts = credentials(&request, &env);
+        assert!(parts.contains(&"Tok^en%2F12345".to_owned()), "{parts:?}");
+    }
 }

@@ -31,6 +31,11 @@ impl Address {
         Ok(Address { url, uri })
     }
 
+    /// The path as it is sent. That of `url` can have more characters encoded.
+    pub fn sent_path(&self) -> &str {
+        self.uri.path()
+    }
+
     /// The user and password of the URL, as a value for `Authorization`.
     pub fn login(&self) -> Option<HeaderValue> {
         basic(&self.url)
