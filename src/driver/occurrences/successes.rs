@@ -15,7 +15,7 @@ pub(super) fn has_other_parameters(ledger: &Ledger, it: &Occurrence) -> bool {
 
 /// Whether it is a success of all the work, which no final step of its open flow can take back.
 fn is_whole_and_final(ledger: &Ledger, it: &Occurrence) -> bool {
-    let is_provisional = it.flow_id.is_some_and(|flow| ledger.occurrences().may_still_roll_back(flow));
+    let is_provisional = it.flow_id.is_some_and(|flow| ledger.occurrences().may_still_roll_back(flow, it.job_id));
     it.verdict().is_success() && !it.is_partial && !is_provisional
 }
 

@@ -12,10 +12,13 @@ impl Occurrences<'_> {
         self.ledger.job(job)?.spec.undoes
     }
 
-    /// Whether a flow is open, and has a final step that may still take back the successes of its steps.
-    pub fn may_still_roll_back(self, id: RunId) -> bool {
+    /// Whether a flow is open, and has a final step that may still take back the success of this job before health has taken it.
+    pub fn may_still_roll_back(self, id: RunId, job: JobId) -> bool {
         let Some(flow) = self.ledger.group(id).filter(|flow| flow.ended_at.is_none()) else { return false };
-        self.has_final_roll_back(flow)
+        // Health took a step that a repair keeps when the earlier round ended.
+        let step = flow.members.iter().zip(0..).find(|(member, _)| member.job == job).map(|(_, step)| step);
+        let is_judged = step.zip(self.ledger.flows.round(id)).is_some_and(|(step, round)| round.judged.contains(&step));
+        self.has_final_roll_back(flow) && !is_judged
     }
 
     pub(crate) fn has_final_roll_back(self, flow: &Group) -> bool {
