@@ -20,6 +20,7 @@ pub fn check_promises(seed: u64, story: &Story) {
         Promise::AdviceWorks => Check::AdviceWorks,
     };
     findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
+    // Findings can be about different flows, but the evidence for each is long.
     let evidence = Vec::from_iter(findings.iter().take(3).map(|finding| evidence(story, finding)));
     check.fail(format_args!("{}", evidence.join("\n\n")))
 }

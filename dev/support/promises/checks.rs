@@ -321,7 +321,7 @@ impl<'a> Checks<'a> {
         }
         if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused" || it.is_repaired).zip(self.look.failures.get(&job)) {
             let is_well = newest.result == "done" && newest.cause != "idle" && !newest.is_manual && Some(newest.due) > after_gaps;
-            // A job that hangs is in trouble. Of a long trouble, the ledger keeps only the number of the early failures, and not their times.
+            // A job that hangs is in trouble. Of a long trouble, the ledger keeps the number of early failures, but not their times.
             let hangs = shown.iter().any(|it| GAVE_WAY.contains(&&*it.cause) && it.due - newest.due > HANGS_MS);
             let agrees = if is_well && !hangs { *metric == 0 } else { *metric >= failed.len() as u64 };
             self.demand(agrees, OneAnswer, (job, newest.due), "the metric and the occurrences disagree");

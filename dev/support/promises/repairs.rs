@@ -82,7 +82,10 @@ fn own_commands<'a>(truth: &'a Truth, repair: &Repair) -> Vec<&'a Command> {
     let may_come_later = |at: Ms, is_range: bool| is_range || at + REQUEST_MS_MAX > repair.sent;
     let calls = truth.asked(&starts_work, repair.job, repair.due);
     let count = calls.filter(|call| may_come_later(call.at, call.times.start() < call.times.end())).count();
-    if count > 1 || !truth.is_on_record(repair.due) {
+    // A slow request can have been made long before its repair began, so `count` may lack its call.
+    let is_later = |other: &Repair| other.due == repair.due && other.job == repair.job && other.sent > repair.sent;
+    let has_next = truth.story.repairs.iter().any(|other| is_later(other) && other.answer != RepairAnswer::Done);
+    if count > 1 || has_next || !truth.is_on_record(repair.due) {
         return Vec::new();
     }
     let is_own = |it: &&Command| it.due == repair.due && it.started >= repair.sent && truth.root(it.job) == truth.root(repair.job);

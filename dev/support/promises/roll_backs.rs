@@ -1,7 +1,7 @@
 //! Works out which successes a handler with `undoes: true` has taken back, and checks that a pause starts no roll-back.
 
 use super::checks::{Checks, Promise::*};
-use super::story::{Ask, Command, Ms, Shown};
+use super::story::{Ask, Command, End, Ms, Shown};
 use super::truth::{AHEAD_MS, Proof, Truth};
 
 impl Truth<'_> {
@@ -56,7 +56,15 @@ impl Truth<'_> {
     /// Whether the work of this step, or work that it was built on, may have been taken back by then.
     pub fn may_start_over(&self, job: i64, due: Ms, at: Ms) -> bool {
         let mut earlier = self.flow(job).filter(|step| self.follows(job, *step)).flat_map(|step| self.tries(step, due));
-        earlier.any(|it| self.may_be_rolled_back(it, at))
+        earlier.any(|it| self.may_be_rolled_back(it, at) || self.has_succeeded_too_late(it, at))
+    }
+
+    /// A success that is reported after a handler has run for its loss counts as rolled back, unless that says `undoes: false`.
+    fn has_succeeded_too_late(&self, command: &Command, at: Ms) -> bool {
+        let may_undo = |job: &i64| self.is_handler(*job) && self.specs(*job).any(|spec| spec["undoes"] != false);
+        let mut of_handlers = self.flow(command.job).filter(may_undo).flat_map(|handler| self.tries(handler, command.due));
+        let has_followed = of_handlers.any(|it| it.flow == command.flow && (command.ended..=at).contains(&it.started));
+        command.was_given_up && command.end == End::Succeeded && has_followed
     }
 }
 

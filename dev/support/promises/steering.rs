@@ -54,7 +54,7 @@ impl Checks<'_> {
             self.demand(is_fresh, GreenMeansDone, work, "a step with `flow_end` did not run after a repair");
         }
         let is_dropped = ["upstream", "replaced", "overlap", "not_needed"].contains(&&*shown.cause);
-        // A worker that dies before it has noted a refusal truly returns the run as not started.
+        // A try without a process counts as none if its worker died before it could report it.
         let has_begun = truth.tries(truth.root(job), due).iter().any(|it| !(it.has_no_process && it.was_given_up));
         self.demand(!is_dropped || !has_begun, NotDoneIsTold, work, "a step with `flow_end` was left out");
     }

@@ -28,6 +28,7 @@ pub fn set(response: &mut Response, cookie: &Cookie) {
     let Cookie { name, value, path, age_s, same_site, is_secure } = *cookie;
     let secure = if is_secure { "; Secure" } else { "" };
     let text = format!("{name}={value}; Path={path}; Max-Age={age_s}; HttpOnly; SameSite={same_site}{secure}");
+    // As bytes, because the conversions from text take only ASCII.
     if let Ok(header) = HeaderValue::from_bytes(text.as_bytes()) {
         response.headers_mut().append(SET_COOKIE, header);
     }

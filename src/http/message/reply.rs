@@ -68,6 +68,7 @@ fn describe(response: &mut Response, content_type: &'static str) {
 
 /// Adds a header with a text of this program. Leaves it out if it is not a valid header.
 pub fn set(response: &mut Response, name: HeaderName, value: &str) {
+    // As bytes, because the conversions from text take only ASCII.
     if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
         response.headers_mut().insert(name, value);
     }

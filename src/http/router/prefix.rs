@@ -116,6 +116,7 @@ pub async fn add(site: &Site, response: Response) -> Response {
 /// Changes each value of a header.
 fn rewrite(headers: &mut HeaderMap, name: HeaderName, change: impl Fn(&str) -> String) {
     let values = headers.get_all(&name).iter().map(|value| change(&String::from_utf8_lossy(value.as_bytes())));
+    // As bytes, because the conversions from text take only ASCII.
     let values: Vec<HeaderValue> = values.filter_map(|value| HeaderValue::from_bytes(value.as_bytes()).ok()).collect();
     headers.remove(&name);
     headers.extend(values.into_iter().map(|value| (name.clone(), value)));

@@ -113,7 +113,7 @@ fn kind_of_round(action: &RepairAction, flow: &Group) -> RoundKind {
 /// repair opens no alarm.
 fn has_recovered_since(ledger: &Ledger, id: RunId, flow: &Group) -> bool {
     // The failures of backfills and timers put no job in trouble (`leave_undone` and `judge_timer` in `health`).
-    // Nor does that of a manual flow beside a due time.
+    // A manual flow that fails beside a due time puts none in trouble either.
     let counts_for_health =
         ledger.backfill_of(id).is_none() && flow.key().is_none() && !ledger.occurrences().may_be_beside_due_time(id, flow);
     let has_failed = ledger.flows.ended_in(id) > 0 && Verdict::of_flow(&ledger.flows.verdicts(id, flow)).result == OccurrenceResult::Failed;

@@ -52,7 +52,7 @@ impl Occurrences<'_> {
         (has_undone || has_open()) && self.has_other_parameters(first_job, values)
     }
 
-    /// Whether [`Self::is_beside_due_time`] can have held for this flow at some time.
+    /// Whether this is a manual flow of a job with a schedule, and has other parameters than that.
     pub(crate) fn may_be_beside_due_time(self, id: RunId, flow: &Group) -> bool {
         let ledger = self.ledger;
         if ledger.level() < level::UNDONE_DUE_TIMES || ledger.origin_of_flow(id) != RunOrigin::Manual || !self.has_schedule(flow.job()) {

@@ -173,6 +173,7 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 
 fn headers(text: &str) -> Result<HeaderMap, String> {
     let header = |((name, value), number): ((String, String), usize)| {
+        // As bytes, because the conversions from text take only ASCII.
         let header = HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
         header.ok_or_else(|| format!("item {number} is not a valid header; allowed: NAME=VALUE, such as authorization=Bearer%20TOKEN"))
     };
