@@ -117,9 +117,14 @@ fn about_job(ledger: &Ledger, job: JobId) -> String {
 
 /// Writes a value after its length.
 pub fn send(output: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_vec(value).map_err(io::Error::other)?;
-    output.write_all(&(bytes.len() as u32).to_le_bytes())?;
-    output.write_all(&bytes)
+    // Release 4 has postcard 1, and only `to_slice` is the same there. So this tries buffers of growing sizes.
+    for size in [1 << 14, 1 << 18, 1 << 22, 1 << 26, 1 << 30] {
+        if let Ok(bytes) = postcard::to_slice(value, &mut vec![0; size]) {
+            output.write_all(&(bytes.len() as u32).to_le_bytes())?;
+            return output.write_all(bytes);
+        }
+    }
+    Err(io::Error::other("a value does not fit into 1 GiB"))
 }
 
 pub fn receive<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {

@@ -28,6 +28,12 @@ const OUT_OF_REACH: &[&str] = &[
     "TimerResult::RecordFull",
     // Only a worker knows that a command is running.
     "RunState::Running",
+    // Level 8 is not released yet.
+    "OccurrenceCommand::QueueRepair",
+    "OccurrenceCommand::Displaced",
+    "RepairAction::Steps",
+    "Remark::BesideDueTime",
+    "Remark::Displaced",
 ];
 
 /// The name of a type, and that of one of its variants.
