@@ -117,7 +117,7 @@ fn ten_failed_nights_from_the_grid_are_repaired_in_order_each_once() {
         browser.click(&format!("#whole-flow > :nth-child({column}) input"));
     }
     browser.click("[value=cells_repair]");
-    browser.sees("They wait their turn");
+    browser.sees("The oldest goes first, and the others wait");
     let plans = browser.eval("[...document.querySelectorAll('.repairs dd')].map(one => one.innerText)");
     assert_eq!(plans, json!(["extract", "load, publish"].repeat(10)));
     look(&browser, "ten-nights");
